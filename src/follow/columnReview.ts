@@ -70,8 +70,11 @@ export function listColumnReviews(tables: Iterable<CollectionTable>, forms: Stor
         .map((each): Column => {
           const { isGuessed: _, ...column } = each;
           const declared = typeof column.of === "string" ? pick(fields, column.of) : undefined;
+          // The type `json` also stands for unions and unknown types, which the column's type may fit.
           const guess =
-            declared === undefined ? (types.has(column.of) && ofNull) || column.type : toColumnType(declared);
+            declared === undefined || (declared === "json" && !isConverted)
+              ? (types.has(column.of) && ofNull) || column.type
+              : toColumnType(declared);
           const type = staysJson(each) ? "jsonb" : types.get(column.of);
           // An empty table shows nothing of a conversion, so its review is repeated.
           return {

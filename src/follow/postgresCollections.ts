@@ -158,7 +158,7 @@ class PostgresCollections implements CollectionTables {
     for (const column of table.columns) {
       const before = review.table.columns.find(({ of }) => of === column.of) as Column;
       // A column that is in use keeps its type, which holds all its values.
-      const stays = before.type === column.type || (await this.#isColumnInUse(table.name, before.name));
+      const stays = before.type === column.type || (await this.#isColumnInUse(table.name, before.name, true));
       columns.push(stays ? { ...column, type: before.type } : column);
       if (!stays)
         statements.push(
@@ -262,13 +262,16 @@ class PostgresCollections implements CollectionTables {
     return { table: { ...table, columns }, statements };
   }
 
-  /** Whether a view uses a column, or anything, such as an index or a policy, uses it as `jsonb`. */
-  async #isColumnInUse(table: string, column: string): Promise<boolean> {
+  /**
+   * Whether a view uses a column, or anything, such as an index or a policy, uses it as `jsonb`.
+   * @param anyUse whether every use counts, whatever the column's type
+   */
+  async #isColumnInUse(table: string, column: string, anyUse = false): Promise<boolean> {
     const users = await this.#query(
       `SELECT FROM pg_depend JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
-       WHERE (classid = 'pg_rewrite'::regclass OR atttypid = 'jsonb'::regtype)
+       WHERE ($3 OR classid = 'pg_rewrite'::regclass OR atttypid = 'jsonb'::regtype)
        AND refobjid = $1::regclass AND attname = $2`,
-      [`"${table}"`, column],
+      [`"${table}"`, column, anyUse],
     );
     return users.length > 0;
   }

@@ -580,6 +580,16 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     });
 
     test.each([
+      ["no conversion has happened", "unused", {}, "SELECT"],
+      ["a policy uses it", "owned", { convertedBy: { items: 2 } }, "CREATE POLICY own ON items USING (ref = 'A-1')"],
+    ])("A text column without values keeps its type under a union if %s", async (_, name, forms, statement) => {
+      await write(name, item({ ref: "A-1" }));
+      await databases.query(name, statement);
+      await copyDescribed(name, { ...forms, fields: { items: { ref: "json" } }, mixedFields: { items: ["ref"] } }, {});
+      expect(await databases.query(name, "SELECT FROM items WHERE ref LIKE 'A%'")).toEqual([]);
+    });
+
+    test.each([
       ["no conversion has happened", "unconverted", {}, "SELECT"],
       ["its field has several types", "mixed", { convertedBy: { items: 2 }, mixedFields: { items: ["to"] } }, "SELECT"],
       ["an index uses it", "indexed", { convertedBy: { items: 2 } }, 'CREATE INDEX ON items USING gin ("to")'],
