@@ -160,6 +160,8 @@ true satisfies Equal<typeof paid, number>;
 const payer = testChain(keyed).as("ann");
 export const pay: typeof payer.pay = (...given) => payer.pay(...given);
 export const repay: typeof payer.pay = (input, options) => payer.pay(input, { ...options, idempotencyKey: options?.idempotencyKey ?? "a" });
+const teller = testChain(application("teller", {}).operation("say", id.shape.id, () => 1)).as();
+export const resay: typeof teller.say = (input, options) => teller.say(input, { ...options });
 payer.pay({ id: "a" }, "key"); // error: not assignable
 export const unanswered = (view: RequestView): WaitingRequest | false => "missing" in view && view;
 `;
