@@ -360,7 +360,7 @@ export class Submission<T extends SubmissionItem> {
         else if (maySignAgain && !item.draft.isNew) item.refusal = refusal;
         else if (!isOutOfTime) item.settled = { status: reply.kind, id, ...refusal };
         else if (this.#renewExpiry(item)) return;
-        else if (this.#isOnlyEarly(item, refusal)) item.refusal = refusal;
+        else if (this.#isOnlyEarly(item, refusal) || !item.draft.isNew) item.refusal = refusal;
         else item.settled = { status: reply.kind, id, ...this.#explainExpiry(item, refusal)! };
         return;
       }
@@ -399,25 +399,28 @@ export class Submission<T extends SubmissionItem> {
     const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
     const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
     const isAbsent = expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY);
-    const isInNoEarlierChain = state?.status === "unknown" && expiresAt >= (state.unrecordedBefore ?? 0);
+    // After a reset of the time, a transaction of an earlier chain can expire later than `unrecordedBefore`.
+    const isInNoEarlierChain = state?.status === "unknown" && (isAbsent || !state.unrecordedBefore);
+    const { refusal } = item;
+    const isFirstRefusal = refusal && !item.mayBeAccepted && !item.wasKnown && !item.expiryRefusal;
     const hasExpired = state !== undefined && isProvablyAbsent(state, expiresAt);
     if (state !== undefined && "height" in state) {
       markAsOld(state);
       item.settled = toOutcomeIfStatusReached(state, wait);
-    } else if (isInNoEarlierChain && !item.mayBeAccepted && !item.wasKnown && item.refusal?.code === BAD_SIGNATURE_CODE)
-      item.settled = { status: "invalid", id, ...item.refusal };
+    } else if (isInNoEarlierChain && isFirstRefusal && !this.#isOnlyEarly(item, refusal))
+      item.settled = { status: "invalid", id, ...this.#explainExpiry(item, refusal)! };
     else if (hasExpired || (await this.#host.isFutile(item, isAbsent))) {
       // These bytes cannot run, but another client may have signed the caller's nonce for the recovered chain.
-      const maySignAgain = item.wasKnown && item.refusal?.code === BAD_SIGNATURE_CODE;
+      const maySignAgain = item.wasKnown && refusal?.code === BAD_SIGNATURE_CODE;
       if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;
       else if (hasExpired) this.#onExpired(item);
-      else item.settled = { status: "invalid", id, ...((item.refusal ?? item.lateRefusal) as Refusal) };
+      else item.settled = { status: "invalid", id, ...((refusal ?? item.lateRefusal) as Refusal) };
     } else if (state?.status === "pending") item.isPending = true;
-    else if (item.refusal !== undefined && absentFrom !== undefined && expiresAt < absentFrom) {
+    else if (refusal !== undefined && absentFrom !== undefined && expiresAt < absentFrom) {
       const from = new Date(absentFrom).toJSON() ?? `${absentFrom} ms`;
       const message = `it expired before ${from}, and ${node.url} lacks blocks of that time: it may have been executed. Ask a node that has all blocks`;
-      item.refusal = { ...item.refusal, message };
-    } else if (item.refusal?.code === NOT_ADMITTED) this.#onRefusedLate(item, item.refusal);
+      item.refusal = { ...refusal, message };
+    } else if (refusal?.code === NOT_ADMITTED) this.#onRefusedLate(item, refusal);
   }
 
   /** Asks the other nodes for a transaction's receipt, which a node lacks if it started from a later snapshot. */
