@@ -19,6 +19,8 @@ const [SHORT_LIMIT_MS, LONG_LIMIT_MS] = [3_000, 2.5 * PATIENCE_MS];
 const BACKLOG = 70;
 const RETRY_MS = 1_000;
 const BREAK_MS = 100;
+/** An idle client waits a second for the chain's id, and then uses the one that it knows. A quicker one has not given up. */
+const PROMPT_MS = 500;
 /** The default time limit on a chain whose transactions live for at most a minute, ms. No run waits for a longer one. */
 const DEFAULT_LIMIT_MS = 60_000;
 const BATCH_SIZES = [1, 2, 4, 8];
@@ -61,11 +63,14 @@ export class Callers {
   readonly #random: SeededRandom;
   readonly #history: History;
   readonly #now: () => number;
+  /** The orders that any caller may repeat. */
   readonly #orders: Order[] = [];
+  #orderCount = 0;
   /** Clients that live as long as the run, by their URLs. */
   readonly #connections = new Map<string, Connection>();
   #idleConnection: Connection | undefined;
   #idleRepeater: Connection | undefined;
+  #idlePreparer: Connection | undefined;
   #idleRelay: Relay | undefined;
   readonly #signingDelays = new Map<SignerName, number>();
   readonly #underWay = new Set<Promise<unknown>>();
@@ -103,7 +108,7 @@ export class Callers {
 
   /** Makes a call of a back end that keeps its client, and is idle during all actions. */
   async makeRareCall(): Promise<unknown> {
-    await this.#repeatOverBrokenConnection();
+    await Promise.all([this.#repeatOverBrokenConnection(), this.#repeatByPreparing()]);
     const urls = this.#chain.nodes.map(({ url }) => url);
     this.#idleConnection ??= this.#connect(urls, true);
     return this.#call("submit", this.#createOrder({}, "place"), {
@@ -128,8 +133,28 @@ export class Callers {
     ]);
   }
 
-  #chooseNonce(): Partial<Order> {
-    const [nonce, expiresAt] = [randomBytes(16).toString("hex"), Date.now() + 0.8 * this.#expiryAheadMs];
+  /**
+   * A third idle back end prepares such a call again, which expires within its time limit. Nobody else repeats the order,
+   * because stored bytes and a nonce that is signed again are two transactions after a recovery.
+   */
+  async #repeatByPreparing(): Promise<void> {
+    const { url } = this.#chain.nodes[0];
+    const connection = (this.#idlePreparer ??= this.#connect([url], true));
+    const order = this.#buildOrder(this.#chooseNonce(SHORT_LIMIT_MS), "place");
+    const { told } = await this.#call("nonce", order, {
+      connection: this.#connect([url], true),
+      limitMs: LONG_LIMIT_MS,
+    });
+    if (told !== "done") return;
+    await sleep(BREAK_MS);
+    await this.#call("prepare", order, { connection, limitMs: LONG_LIMIT_MS });
+    const { calls } = this.#history;
+    const index = calls.findLastIndex((call) => call.order === order.name);
+    if (calls[index].start - calls[index].preparedAt! > PROMPT_MS) calls.splice(index, 1);
+  }
+
+  #chooseNonce(lifetimeMs = 0.8 * this.#expiryAheadMs): Partial<Order> {
+    const [nonce, expiresAt] = [randomBytes(16).toString("hex"), Date.now() + lifetimeMs];
     return { key: "none", own: { nonce, expiresAt, informedAt: this.#now() } };
   }
 
@@ -221,18 +246,21 @@ export class Callers {
   }
 
   #createOrder(given: Partial<Order>, operation: string): Order {
+    const order = this.#buildOrder(given, operation);
+    this.#orders.push(order);
+    return order;
+  }
+
+  #buildOrder(given: Partial<Order>, operation: string): Order {
     const random = this.#random;
-    const name = `order ${this.#orders.length}`;
+    const name = `order ${this.#orderCount++}`;
     const { variant } = this.#chain.codes.at(-1)!;
     const size = random.pick([0, 0, 0, 400, 20_000]);
     const input = { order: name, size, amount: random.pick([1, 1, 99]), ...VARIANTS[variant].extra };
     const common = { name, signer: random.pick(SIGNERS), variant };
-    const order: Order =
-      this.#chain.plan.application === "kv"
-        ? { ...common, ...given, operation: "put", input: { key: name, value: "" }, size: 0, key: "none" }
-        : { ...common, operation, input, size, key: random.chance(0.7) ? "signed" : "none", ...given };
-    this.#orders.push(order);
-    return order;
+    return this.#chain.plan.application === "kv"
+      ? { ...common, ...given, operation: "put", input: { key: name, value: "" }, size: 0, key: "none" }
+      : { ...common, operation, input, size, key: random.chance(0.7) ? "signed" : "none", ...given };
   }
 
   /** Draws a new order, or one that the entry can repeat safely. A few repetitions have another input by mistake. */
