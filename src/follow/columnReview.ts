@@ -72,7 +72,7 @@ export function listColumnReviews(tables: Iterable<CollectionTable>, forms: Stor
           const declared = typeof column.of === "string" ? pick(fields, column.of) : undefined;
           // The type `json` also stands for unions and unknown types, which the column's type may fit.
           const guess =
-            declared === undefined || (declared === "json" && !isConverted)
+            declared === undefined || declared === "json"
               ? (types.has(column.of) && ofNull) || column.type
               : toColumnType(declared);
           const type = staysJson(each) ? "jsonb" : types.get(column.of);

@@ -331,6 +331,10 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
           last.schema === "closed" ? [] : FIELDS.filter((name) => before?.has(name) && !expected.has(name));
         const values = last.rows.map(() => null);
         for (const name of unknown) expected.set(name, { type: expect.any(String), values });
+        // Reports rely on the type of a column without values, which the type `json` of its field does not contradict.
+        for (const [name, column] of expected)
+          if (column.type === "jsonb" && column.values.every((value) => value === null))
+            column.type = expect.toBeOneOf(["jsonb", before?.get(name)?.type]);
         expect(after).toEqual(expected);
         for (const [name, kind] of Object.entries(last.kinds))
           if (last.rows.some((row) => row.includes(name))) expect(after?.get(name)?.type).toBe(KINDS[kind].type);
@@ -581,6 +585,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
 
     test.each([
       ["no conversion has happened", "unused", {}, "SELECT"],
+      ["its collection has been converted", "emptied", { convertedBy: { items: 2 } }, "SELECT"],
       ["a policy uses it", "owned", { convertedBy: { items: 2 } }, "CREATE POLICY own ON items USING (ref = 'A-1')"],
     ])("A text column without values keeps its type under a union if %s", async (_, name, forms, statement) => {
       await write(name, item({ ref: "A-1" }));
