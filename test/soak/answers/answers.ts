@@ -2,7 +2,7 @@
  * The checker of answers. Callers use a real chain while a seed draws what happens to it, and `checkHistory` judges what
  * they were told. Runs mostly wait, so several go on at once.
  */
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KvEntry } from "../../../src/client/index.ts";
@@ -68,6 +68,7 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
         if (standstills.some((each) => overlaps(each, call))) figures["calls during a starved standstill"]++;
     }
   };
+  if (dir !== "") mkdirSync(dir, { recursive: true });
   await Promise.all(Array.from({ length: Math.min(parallel, times) }, work));
   const undrawn = listPossiblePairs().filter((pair) => !pairs.has(pair));
   return { figures: { ...figures, ...(times > 1 && { "pairs never drawn": undrawn.join(", ") || "none" }) }, faults };
