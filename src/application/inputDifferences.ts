@@ -12,7 +12,9 @@ import { stringifyOutput } from "./unknownFields.ts";
 const FACTOR = 1_000_003;
 const PLACE_FACTOR = 65_599;
 /** Takes the place of `FACTOR` for a repeated value, which so differs from any new one. */
-const REPEAT_FACTOR = 786_433;
+const REPEAT_FACTOR = 1_664_525;
+/** Gives the place of a list's first element. With a factor of the sums, moved values could cancel each other out. */
+const LIST_FACTOR = 1_299_709;
 
 /** The most paths within one added value. A path takes thousands of steps, so a table or a cycle counts as one text. */
 const ADDED_PATHS_MAX = 64;
@@ -79,7 +81,7 @@ function compare(
     if (isArray(sent)) {
       if (isArray(read) && (sent as []).length === (read as []).length)
         return (sent as []).length
-          ? compareLists(found, sent, read, path, (place * FACTOR) | 0, depth + 1, level)
+          ? compareLists(found, sent, read, path, ((place + 1) * LIST_FACTOR) | 0, depth + 1, level)
           : undefined;
     } else if (
       ((sent as Fields)?.constructor === Object && (read as Fields)?.constructor === Object) ||
@@ -133,7 +135,8 @@ function compareLists(
     if (level)
       if (level.rest) {
         if (at === unseen && names.join() === sentNames.join() && keys(level.fields).length === 0) {
-          compareLists(found, values(sent), values(read), `${path}.*`, (place * FACTOR) | 0, depth + 1, level.rest);
+          const inner = ((place + 1) * LIST_FACTOR) | 0;
+          compareLists(found, values(sent), values(read), `${path}.*`, inner, depth + 1, level.rest);
           continue;
         }
         if (values(sent).includes(undefined)) found.hasGap = true;

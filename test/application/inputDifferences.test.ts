@@ -53,6 +53,18 @@ test.each(SHAPES)("All ways to add or change a field in a %s have different fing
   }
 });
 
+test.each([
+  ["changed", 1, 2],
+  ["added", {}, { fee: 5 }],
+])("Every choice of %s values in nested lists has its own fingerprint", (_, sent, read) => {
+  const toOutput = (bits: number) => {
+    const [a, b, c, d, e, f, g, h, i, j, k] = Array.from({ length: 11 }, (__, at) => ((bits >> at) & 1 ? read : sent));
+    return [[a, b, c], [d, e, f], [g, h, [i, j]], k];
+  };
+  const toPrint = (bits: number) => toFingerprint(toDeclaration({}), findDifferences(toOutput(0), toOutput(bits)));
+  expect(new Set(Array.from({ length: 2 ** 11 }, (__, bits) => toPrint(bits))).size).toBe(2 ** 11);
+});
+
 test("A fingerprint is the same whether the output shares an unchanged value with the input or has a copy of it", () => {
   const declaration = toDeclaration({});
   const note = { data: { inner: { text: "a" } } };
