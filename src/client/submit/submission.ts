@@ -399,9 +399,14 @@ export class Submission<T extends SubmissionItem> {
     const state = await lookUpTransaction(id, node, this.#caller, { deadline, signal });
     const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
     const isAbsent = expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY);
-    // After a reset of the time, a transaction of an earlier chain can expire later than `unrecordedBefore`.
-    const isInNoEarlierChain = state?.status === "unknown" && (isAbsent || !state.unrecordedBefore);
     const { refusal } = item;
+    const { aheadMs, lifetimeMaxMs = 0 } = this.#caller;
+    const hasBadSignature = refusal?.code === BAD_SIGNATURE_CODE;
+    // After a reset of the time, a transaction of an earlier chain can expire later than this chain allows. A node that
+    // lacks the earlier chain does not know of the reset and soon calls it absent, but still refuses its signature.
+    const mayPredateReset = expiresAt - aheadMs - lifetimeMaxMs > this.#askedAt && (hasBadSignature || !isAbsent);
+    const isInNoEarlierChain =
+      state?.status === "unknown" && (mayPredateReset ? 0 : expiresAt) >= (state.unrecordedBefore ?? 0);
     const isFirstRefusal = refusal && !item.mayBeAccepted && !item.wasKnown && !item.expiryRefusal;
     const hasExpired = state !== undefined && isProvablyAbsent(state, expiresAt);
     if (state !== undefined && "height" in state) {
@@ -411,7 +416,7 @@ export class Submission<T extends SubmissionItem> {
       item.settled = { status: "invalid", id, ...this.#explainExpiry(item, refusal)! };
     else if (hasExpired || (await this.#host.isFutile(item, isAbsent))) {
       // These bytes cannot run, but another client may have signed the caller's nonce for the recovered chain.
-      const maySignAgain = item.wasKnown && refusal?.code === BAD_SIGNATURE_CODE;
+      const maySignAgain = item.wasKnown && hasBadSignature;
       if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;
       else if (hasExpired) this.#onExpired(item);
       else item.settled = { status: "invalid", id, ...((refusal ?? item.lateRefusal) as Refusal) };
