@@ -26,7 +26,7 @@ import {
 } from "./outcome.ts";
 import { backoffMs } from "../request/platform.ts";
 import { classifyFailure } from "../request/requestFailures.ts";
-import { markUnsent, type PreparedTransaction } from "./transactionEncoding.ts";
+import { markUnsent, type PreparedTransaction, signedChains } from "./transactionEncoding.ts";
 import { isProvablyAbsent, lookUpTransaction } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
 
@@ -387,9 +387,13 @@ export class Submission<T extends SubmissionItem> {
    * become valid before the deadline.
    */
   #isOnlyEarly({ hasChosenExpiry, transaction }: T, { code }: Refusal): boolean {
-    const { aheadMs, lifetimeMaxMs = 0 } = this.#caller;
-    const validFrom = transaction.expiresAt - aheadMs - lifetimeMaxMs;
+    const validFrom = this.#computeValidFrom(transaction.expiresAt);
     return hasChosenExpiry && code === "EXPIRES_TOO_LATE" && validFrom < this.#target.deadline;
+  }
+
+  /** Returns the time on this machine's clock from which the chain allows an expiry, ms since the epoch. */
+  #computeValidFrom(expiresAt: number): number {
+    return expiresAt - this.#caller.aheadMs - (this.#caller.lifetimeMaxMs ?? 0);
   }
 
   /** Looks up a refused transaction that an earlier attempt may have delivered, to see if it is included or expired. */
@@ -400,11 +404,14 @@ export class Submission<T extends SubmissionItem> {
     const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
     const isAbsent = expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY);
     const { refusal } = item;
-    const { aheadMs, lifetimeMaxMs = 0 } = this.#caller;
+    const { chainId } = this.#caller;
     const hasBadSignature = refusal?.code === BAD_SIGNATURE_CODE;
     // After a reset of the time, a transaction of an earlier chain can expire later than this chain allows. A node that
     // lacks the earlier chain does not know of the reset and soon calls it absent, but still refuses its signature.
-    const mayPredateReset = expiresAt - aheadMs - lifetimeMaxMs > this.#askedAt && (hasBadSignature || !isAbsent);
+    const isTooLate = this.#computeValidFrom(expiresAt) > this.#askedAt;
+    // Once the time has caught up with such an expiry, only the chain of the signature shows the transaction's age.
+    const isOfOtherChain = (signedChains.get(item.transaction) ?? chainId) !== chainId;
+    const mayPredateReset = isAbsent ? isTooLate && hasBadSignature : isTooLate || isOfOtherChain;
     const isInNoEarlierChain =
       state?.status === "unknown" && (mayPredateReset ? 0 : expiresAt) >= (state.unrecordedBefore ?? 0);
     const isFirstRefusal = refusal && !item.mayBeAccepted && !item.wasKnown && !item.expiryRefusal;

@@ -102,6 +102,9 @@ export function encodeTransactionInput(
   throw createArgumentError(message, { nodeCode: code });
 }
 
+/** The id of the chain for which this process has signed a prepared transaction. */
+export const signedChains = new WeakMap<PreparedTransaction, string>();
+
 /**
  * Prepares a transaction that the caller can store and submit more than once.
  * @param chosenExpiry the expiry that the client has chosen, if its caller has named no lifetime
