@@ -26,7 +26,7 @@ import {
 } from "./outcome.ts";
 import { backoffMs } from "../request/platform.ts";
 import { classifyFailure } from "../request/requestFailures.ts";
-import { markUnsent, type PreparedTransaction, signedChains } from "./transactionEncoding.ts";
+import { markUnsent, type PreparedTransaction, preparedChains } from "./transactionEncoding.ts";
 import { isProvablyAbsent, lookUpTransaction } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
 
@@ -409,9 +409,9 @@ export class Submission<T extends SubmissionItem> {
     // After a reset of the time, a transaction of an earlier chain can expire later than this chain allows. A node that
     // lacks the earlier chain does not know of the reset and soon calls it absent, but still refuses its signature.
     const isTooLate = this.#computeValidFrom(expiresAt) > this.#askedAt;
-    // Once the time has caught up with such an expiry, only the chain of the signature shows the transaction's age.
-    const isOfOtherChain = (signedChains.get(item.transaction) ?? chainId) !== chainId;
-    const mayPredateReset = isAbsent ? isTooLate && hasBadSignature : isTooLate || isOfOtherChain;
+    // Without a signature, or once the time has caught up with such an expiry, only this shows the transaction's age.
+    const isOfOtherChain = (preparedChains.get(item.transaction) ?? chainId) !== chainId;
+    const mayPredateReset = isAbsent ? isTooLate && (hasBadSignature || isOfOtherChain) : isTooLate || isOfOtherChain;
     const isInNoEarlierChain =
       state?.status === "unknown" && (mayPredateReset ? 0 : expiresAt) >= (state.unrecordedBefore ?? 0);
     const isFirstRefusal = refusal && !item.mayBeAccepted && !item.wasKnown && !item.expiryRefusal;
@@ -421,7 +421,7 @@ export class Submission<T extends SubmissionItem> {
       item.settled = toOutcomeIfStatusReached(state, wait);
     } else if (isInNoEarlierChain && isFirstRefusal && !this.#isOnlyEarly(item, refusal))
       item.settled = { status: "invalid", id, ...this.#explainExpiry(item, refusal)! };
-    else if (hasExpired || (await this.#host.isFutile(item, isAbsent))) {
+    else if (hasExpired || (await this.#host.isFutile(item, isAbsent && isInNoEarlierChain))) {
       // These bytes cannot run, but another client may have signed the caller's nonce for the recovered chain.
       const maySignAgain = item.wasKnown && hasBadSignature;
       if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;

@@ -102,8 +102,8 @@ export function encodeTransactionInput(
   throw createArgumentError(message, { nodeCode: code });
 }
 
-/** The id of the chain for which this process has signed a prepared transaction. */
-export const signedChains = new WeakMap<PreparedTransaction, string>();
+/** The id of the chain for which this process has prepared a transaction, if a node had told it. */
+export const preparedChains = new WeakMap<PreparedTransaction, string | undefined>();
 
 /**
  * Prepares a transaction that the caller can store and submit more than once.
@@ -112,11 +112,13 @@ export const signedChains = new WeakMap<PreparedTransaction, string>();
  */
 export function toPreparedTransaction(
   { bytes, isNew }: EncodedTransaction,
+  chainId?: string,
   chosenExpiry?: number,
 ): PreparedTransaction {
   const prepared = attachTransactionId(bytes);
   if (isNew) unsentTransactions.add(prepared);
   if (prepared.expiresAt === chosenExpiry) chosenExpiries.add(prepared);
+  preparedChains.set(prepared, chainId);
   return prepared;
 }
 
