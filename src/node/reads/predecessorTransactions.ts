@@ -283,7 +283,7 @@ export class PredecessorTransactions {
 
 /**
  * Looks up transactions in the predecessors of this chain. If their records are unavailable, a transaction that they
- * might contain is never reported as absent.
+ * might contain is not reported as absent, unless the time was reset: only the records show that.
  */
 export class PredecessorChains {
   readonly #transactions: PredecessorTransactions | undefined;
