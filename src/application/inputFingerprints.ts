@@ -10,7 +10,7 @@
  * has stored the work, which runs it without a check (`storedInputs.ts`). The digits are the four kinds of whitespace,
  * because the chain keeps only a payload for a call, and all its readers and the code of earlier releases skip them.
  */
-import { type DeclaredFields, type JsonSchema, listDeclaredFields } from "./declaredFields.ts";
+import { type DeclaredFields, type JsonSchema, type Level, listDeclaredFields } from "./declaredFields.ts";
 import type { Differences, Digest } from "./inputDifferences.ts";
 import { sha256 } from "./saltedHash.ts";
 import { type Schema, toJsonSchema } from "./schema.ts";
@@ -147,6 +147,23 @@ function matchesPath(declared: string, path: string): boolean {
   return path.slice(end).endsWith(last);
 }
 
+/**
+ * Whether a path names an entry of a record. Its key is data, so it is no new field, unless it lies in one.
+ * @param isNew whether the output has a field at a path that the earlier schema did not have
+ */
+function isRecordEntry(top: Level, path: string, isNew: (path: string) => boolean): boolean {
+  let [level, start, isKey] = [top, "", false];
+  for (const name of path.split(".").slice(1)) {
+    if (!isKey && isNew(start)) return false;
+    const inner = level.fields[name] ?? level.rest;
+    if (inner) [isKey, level] = [inner === level.rest, inner];
+    // A key may contain dots, but `*` stands for a whole one.
+    else if (!isKey || start.endsWith(".*")) return false;
+    start += `.${name}`;
+  }
+  return isKey;
+}
+
 /** Returns how a schema departs from the fingerprint of an input; undefined if it reads the input as before. */
 export function findDeparture(declaration: Declaration, found: Differences, fingerprint: string): string | undefined {
   for (const path of found.undeclared ?? [])
@@ -154,7 +171,15 @@ export function findDeparture(declaration: Declaration, found: Differences, fing
   const isKnown = (path: string): boolean =>
     hasPath(fingerprint, path) ||
     declaration.inRecords.some((each) => matchesPath(each, path) && hasPath(fingerprint, each));
-  const joined = joinDifferences(found, keys(found.added ?? {}).filter(isKnown));
+  const paths = keys(found.added ?? {});
+  const known = paths.filter(isKnown);
+  if (declaration.top && known.length < paths.length) {
+    const unknown = new Set(paths);
+    for (const path of known) unknown.delete(path);
+    for (const path of unknown)
+      if (isRecordEntry(declaration.top, path, (each) => unknown.has(each))) return "would change";
+  }
+  const joined = joinDifferences(found, known);
   const isSame = fingerprint.startsWith(UNCHANGED) ? joined === "|" : fingerprint.startsWith(hashDifferences(joined));
   return isSame ? undefined : "would change";
 }

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { findDifferences } from "../../src/application/inputDifferences.ts";
 import { findDeparture, toDeclaration, toFingerprint } from "../../src/application/inputFingerprints.ts";
 import { stringifySorted } from "../../src/application/json.ts";
-import { makeFingerprint } from "../../src/application/storedInputs.ts";
+import { makeFingerprint, readWaitingInput } from "../../src/application/storedInputs.ts";
 
 const leaf = fc.constantFrom<unknown>("", "a", "1", "true", 0, 1, 4, -1, 1.5, 2 ** 40, true, null, [], {});
 const line = fc.dictionary(fc.constantFrom("a", "b", "constructor"), leaf, { noNullPrototype: true });
@@ -82,6 +82,39 @@ test("A group of defaults in another one can get a further field", () => {
   const declaration = toDeclaration({});
   for (let size = 0; size < 50; size++)
     expect(findDeparture(declaration, compare(size + 1), toFingerprint(declaration, compare(size)))).toBeUndefined();
+});
+
+const fees = z.record(z.string(), z.int());
+const withFees = (field: z.ZodType) => z.object({ fees: field });
+
+function findChange(before: z.ZodType, after: z.ZodType, input: unknown): string | undefined {
+  const read = readWaitingInput(after, input, makeFingerprint(before, input, { time: 0, version: 1 }));
+  return "problem" in read ? read.problem : undefined;
+}
+
+test.each(["express", "eu.express", "*"])("A further entry %s in a record is a change, and no new field", (key) => {
+  const [before, after] = [{ base: 5 }, { base: 5, [key]: 900 }];
+  const situations: [(entries: Record<string, number>) => z.ZodType, unknown][] = [
+    [(entries) => withFees(fees.default(entries)), {}],
+    [(entries) => z.array(withFees(fees.default(entries))), [{ fees: {} }, {}]],
+    [(entries) => z.record(z.string(), withFees(fees.default(entries))), { ann: {} }],
+    [(entries) => withFees(fees.transform((sent) => ({ ...entries, ...sent }))), { fees: { base: 1 } }],
+  ];
+  for (const [define, input] of situations) {
+    expect(findChange(define(before), define(before), input)).toBeUndefined();
+    expect(findChange(define(before), define(after), input)).toBe("the present code would change its input");
+  }
+});
+
+test("A new field can be a record with entries, or lie in the entries of a record", () => {
+  expect(findChange(z.object({}), withFees(fees.default({ base: 5 })), {})).toBeUndefined();
+  const share = z.object({ cents: z.int() });
+  const withShares = (each: z.ZodType) => withFees(z.record(z.string(), each).prefault({ "a.org": { cents: 1 } }));
+  const sent = { fees: { "b.org": { cents: 2 } } };
+  for (const input of [{}, sent])
+    expect(findChange(withShares(share), withShares(share.extend({ tax: z.int().default(0) })), input)).toBeUndefined();
+  const computed = share.transform((each) => ({ ...each, tax: 0 }));
+  expect(findChange(withShares(share), withShares(computed), sent)).toBeUndefined();
 });
 
 test("An input with undefined elements has the fingerprint of its JSON", () => {
