@@ -250,8 +250,12 @@ function collectOldChainOutcomes(
   const lifetimeMs = limits.expiryAheadMs + getDedupExtensionMs(last.setsAfter.current);
   const horizon = Math.min(last.block.header.time, nowMs) - lifetimeMs;
   let unsignedExpiry = 0;
-  /** @param from block time from which no transaction is omitted; 0 if none is */
-  const finish = (from: number): ReturnType<typeof collectOldChainOutcomes> => {
+  let since = last.block.header.time + 1;
+  /** @param ownFrom block time from which no transaction of the ending chain is omitted; 0 if none is */
+  const finish = (ownFrom: number): ReturnType<typeof collectOldChainOutcomes> => {
+    // After a reset of the time, an earlier chain's transactions can expire later than those of the omitted blocks.
+    const inheritedFrom = continues === undefined ? 0 : inheritOutcomes(collector, dir, continues);
+    const from = inheritedFrom === undefined ? ownFrom || since : Math.max(ownFrom, inheritedFrom);
     const omittedExpiry = from === 0 ? 0 : Math.min(from - 1, last.block.header.time) + lifetimeMs;
     return {
       table: collector.encode(from),
@@ -259,7 +263,6 @@ function collectOldChainOutcomes(
       hasAllUnexpired: omittedExpiry < nowMs,
     };
   };
-  let since = last.block.header.time + 1;
   for (let { height } = last; height > 0; height--) {
     const node = uncommitted[uncommitted.length - 1 - (last.height - height)];
     const stored = node === undefined ? chain.readBlockAt(height) : undefined;
@@ -272,16 +275,25 @@ function collectOldChainOutcomes(
     if (time >= horizon) unsignedExpiry = Math.max(unsignedExpiry, findLastUnsignedExpiry(block));
     since = time;
   }
-  if (continues === undefined) return finish(0);
+  return finish(0);
+}
+
+/**
+ * Adds the outcomes of the chains before the ending one.
+ * @returns the block time from which they omit no transaction; undefined if they are missing or do not fit
+ */
+function inheritOutcomes(
+  collector: PredecessorOutcomeCollector,
+  dir: string,
+  continues: ContinuedChain,
+): number | undefined {
   let predecessors: PredecessorTransactions | undefined;
   try {
     predecessors = PredecessorTransactions.open(dir, continues);
   } catch {
     // If the outcomes of an earlier chain cannot be read, the new chain goes without them.
   }
-  return finish(
-    predecessors !== undefined && collector.addInheritedOutcomes(predecessors) ? predecessors.since : since,
-  );
+  return predecessors && collector.addInheritedOutcomes(predecessors) ? predecessors.since : undefined;
 }
 
 function findLastUnsignedExpiry({ transactions }: Block): number {

@@ -194,6 +194,34 @@ test("After --reset-time, a transaction of a pruned block is never said to be ab
   expect(chains?.absentFrom).toBeGreaterThan(time + YEAR_MS + LIFETIME_MS);
 });
 
+test("A later recovery from a pruned node keeps the transactions from before a reset of the time", async () => {
+  const [old] = await makeOldChain("twice", { time: Date.now() + YEAR_MS, blockIntervalMs: 1 });
+  expect(await recover("twice", "--reset-time", "--confirm")).toMatchObject({ status: 0 });
+  const flags = ["--genesis", "twice/out/genesis.json", "--key", "twice/node0/node.key", "--vote-record", "first"];
+  const ports = ["--listen", `127.0.0.1:${basePort}`, "--http", `127.0.0.1:${basePort + 1}`];
+  expect(await cairn("init", "second/node0", ...flags, ...ports)).toMatchObject({ status: 0 });
+  // A node may prune a block once all of its transactions have expired, so an hour passes between the writes.
+  vi.useFakeTimers({ toFake: ["Date"], shouldAdvanceTime: true });
+  onTestFinished(() => void vi.useRealTimers());
+  for (const key of ["a", "b"]) {
+    vi.setSystemTime(Date.now() + 3_600_000);
+    const node = await start("second/node0");
+    await expect.poll(() => node.api.status().irreversible.time).toBeGreaterThan(Date.now() - LIFETIME_MS);
+    await node.api.submit([encodeTransaction(toPut(key, Date.now() + LIFETIME_MS / 2))], "irreversible", 60_000);
+    await node.stop();
+  }
+  deleteBlocks(join(root, "second/node0"), 2);
+
+  vi.useRealTimers();
+  expect(await recover("second", "--reset-time", "--confirm")).toMatchObject({ status: 0 });
+  const out = join(root, "second/out");
+  const genesis = toGenesis(readGenesisFile(join(out, "genesis.json")).value);
+  const chains = PredecessorChains.open(out, genesis, (why) => expect.fail(why));
+  const { chainId } = readDirectory("twice/node0").genesis;
+  expect(chains?.absentFrom).toBeGreaterThan(0);
+  expect(chains?.find(computeTransactionId(old!))).toMatchObject({ chainId, place: { height: 1 } });
+});
+
 test("A chain that is a year ahead says so, and --reset-time brings it back without executing anything again", async () => {
   // The first block is from just now, so that its transaction has not expired. The second is from next year.
   const old = await makeOldChain("ahead", { time: Date.now() - YEAR_MS, blockIntervalMs: YEAR_MS });
