@@ -8,6 +8,7 @@ export interface JsonSchema {
   readonly properties?: Readonly<Record<string, JsonSchema>>;
   readonly required?: readonly string[];
   readonly additionalProperties?: JsonSchema | boolean;
+  readonly patternProperties?: Readonly<Record<string, JsonSchema>>;
   readonly items?: JsonSchema;
   readonly prefixItems?: readonly JsonSchema[];
   readonly anyOf?: readonly JsonSchema[];
@@ -35,6 +36,8 @@ export interface Level {
   readonly fields: Record<string, Level>;
   /** The values of a record. */
   rest?: Level;
+  /** The values of the keys that an object takes beside its fields, if it gives them a schema. */
+  further?: Level;
   isLoose?: boolean;
 }
 
@@ -60,7 +63,10 @@ export function listDeclaredFields(root: JsonSchema, keepsSurplus: boolean): Dec
     }
     if (properties && rest) hasLoose = level.isLoose = true;
     else if (typeof rest === "object") add(rest, (level.rest ??= makeLevel()), `${path}.*`);
-    if (level.rest) hasRecord = true;
+    const further = Object.values(json.patternProperties ?? {});
+    if (properties && typeof rest === "object" && Object.keys(rest).length > 0) further.push(rest);
+    for (const each of further) add(each, (level.further ??= makeLevel()), `${path}.*`);
+    if (level.rest ?? level.further) hasRecord = true;
     add(json.items, level, path);
     const variants = json.anyOf ?? json.oneOf ?? json.allOf;
     for (const each of variants ?? json.prefixItems ?? []) add(each, level, path);

@@ -155,8 +155,8 @@ function isRecordEntry(top: Level, path: string, isNew: (path: string) => boolea
   let [level, start, isKey] = [top, "", false];
   for (const name of path.split(".").slice(1)) {
     if (!isKey && isNew(start)) return false;
-    const inner = level.fields[name] ?? level.rest;
-    if (inner) [isKey, level] = [inner === level.rest, inner];
+    const inner = level.fields[name] ?? level.rest ?? level.further;
+    if (inner) [isKey, level] = [inner !== level.fields[name], inner];
     // A key may contain dots, but `*` stands for a whole one.
     else if (!isKey || start.endsWith(".*")) return false;
     start += `.${name}`;
@@ -168,9 +168,12 @@ function isRecordEntry(top: Level, path: string, isNew: (path: string) => boolea
 export function findDeparture(declaration: Declaration, found: Differences, fingerprint: string): string | undefined {
   for (const path of found.undeclared ?? [])
     if (!hasPath(fingerprint, `?${path}`)) return `would ignore the field ${JSON.stringify(path.slice(1, 81))} of`;
+  let inRecords: string[] | undefined;
   const isKnown = (path: string): boolean =>
     hasPath(fingerprint, path) ||
-    declaration.inRecords.some((each) => matchesPath(each, path) && hasPath(fingerprint, each));
+    (inRecords ??= declaration.inRecords.filter((each) => hasPath(fingerprint, each))).some((each) =>
+      matchesPath(each, path),
+    );
   const paths = keys(found.added ?? {});
   const known = paths.filter(isKnown);
   if (declaration.top && known.length < paths.length) {

@@ -117,6 +117,33 @@ test("A new field can be a record with entries, or lie in the entries of a recor
   expect(findChange(withShares(share), withShares(computed), sent)).toBeUndefined();
 });
 
+const FURTHER_KEYS: [string, (value: z.ZodType) => z.ZodType][] = [
+  ["catchall", (value) => z.object({ base: value.optional() }).catchall(value)],
+  ["looseRecord", (value) => z.looseRecord(z.string().regex(/^[a-z]+$/), value)],
+];
+
+test.each(FURTHER_KEYS)("The entries of a %s count like those of a record", (_, define) => {
+  const change = "the present code would change its input";
+  const withDefault = (entries: object) => withFees(define(z.int()).default(entries));
+  expect(findChange(withDefault({ base: 5, eu: 1 }), withDefault({ base: 5, eu: 1 }), {})).toBeUndefined();
+  expect(findChange(withDefault({ base: 5 }), withDefault({ base: 5, express: 900 }), {})).toBe(change);
+  expect(findChange(z.object({}), withDefault({ express: 900 }), {})).toBeUndefined();
+  const withShare = (shape: z.ZodRawShape) => withFees(define(z.object(shape)));
+  const [taxed, sent] = [withShare({ tax: z.int().default(900) }), { fees: { ann: {} } }];
+  expect(findChange(withShare({ tax: z.int().optional() }), taxed, sent)).toBe(change);
+  expect(findChange(withShare({}), taxed, sent)).toBeUndefined();
+  expect(findChange(taxed, taxed, sent)).toBeUndefined();
+});
+
+test("An object that takes further keys can get a new field, but not lose one that was sent", () => {
+  const [before, sent] = [z.object({ cents: z.int() }), { cents: 1, eu: 2 }];
+  const withRest = (each: z.ZodObject) => each.catchall(z.int());
+  expect(findChange(withRest(before), withRest(before.extend({ tax: z.int().default(0) })), sent)).toBeUndefined();
+  expect(findChange(withRest(before), withRest(z.object({})), sent)).toContain('would ignore the field "cents"');
+  const computed = before.loose().transform((each) => ({ ...each, tax: 0 }));
+  expect(findChange(before.loose(), computed, sent)).toBeUndefined();
+});
+
 test("An input with undefined elements has the fingerprint of its JSON", () => {
   const share = z.object({ fee: z.int().default(1) }).nullish();
   const schema = z.object({ list: z.array(share), record: z.record(z.string(), share) });
