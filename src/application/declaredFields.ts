@@ -23,7 +23,7 @@ export interface JsonSchema {
 
 export interface DeclaredFields {
   readonly optional: ReadonlySet<string>;
-  /** Undefined if the schema has no loose object and no record. */
+  /** Undefined if the schema has no loose object, no record and no recursion. */
   readonly top: Level | undefined;
   /** Whether the schema gives every value a type, so that it passes none on unread. */
   readonly isClosed: boolean;
@@ -33,18 +33,21 @@ export interface DeclaredFields {
 
 /** The fields at one path, in all variants of a union. */
 export interface Level {
+  readonly path: string;
   readonly fields: Record<string, Level>;
   /** The values of a record. */
   rest?: Level;
   /** The values of the keys that an object takes beside its fields, if it gives them a schema. */
   further?: Level;
+  /** The outer level whose schema a recursive one has here again. */
+  repeats?: Level;
   isLoose?: boolean;
 }
 
 /** Number of references that are followed, because recursive schemas can have any number of paths. */
 const REFERENCES_MAX = 32;
 
-const makeLevel = (): Level => ({ fields: Object.create(null) as Level["fields"] });
+const makeLevel = (path: string): Level => ({ path, fields: Object.create(null) as Level["fields"] });
 
 export function resolveReference({ $ref }: JsonSchema, root: JsonSchema): JsonSchema | undefined {
   return $ref === "#" ? root : $ref === undefined ? undefined : root.$defs?.[$ref.slice("#/$defs/".length)];
@@ -52,35 +55,46 @@ export function resolveReference({ $ref }: JsonSchema, root: JsonSchema): JsonSc
 
 /** @param keepsSurplus whether an object is loose unless it says otherwise, as in ArkType */
 export function listDeclaredFields(root: JsonSchema, keepsSurplus: boolean): DeclaredFields {
-  const [optional, top, open] = [new Set<string>(), makeLevel(), new Set([root])];
+  const [optional, top, open] = [new Set<string>(), makeLevel(""), new Map<JsonSchema, Level>()];
+  open.set(root, top);
   let [references, hasLoose, hasRecord, isClosed, hasReadOnly] = [0, false, false, true, false];
-  const add = (json: JsonSchema | boolean | undefined, level: Level, path: string): void => {
+  let isRecursive = false;
+  const add = (json: JsonSchema | boolean | undefined, level: Level): void => {
     if (typeof json !== "object" || !json) return;
+    const { path } = level;
     const { properties, required = [], additionalProperties: rest = keepsSurplus } = json;
     for (const name in properties) {
       if (!required.includes(name)) optional.add(`${path}.${name}`);
-      add(properties[name], (level.fields[name] ??= makeLevel()), `${path}.${name}`);
+      add(properties[name], (level.fields[name] ??= makeLevel(`${path}.${name}`)));
     }
     if (properties && rest) hasLoose = level.isLoose = true;
-    else if (typeof rest === "object") add(rest, (level.rest ??= makeLevel()), `${path}.*`);
+    else if (typeof rest === "object") add(rest, (level.rest ??= makeLevel(`${path}.*`)));
     const further = Object.values(json.patternProperties ?? {});
     if (properties && typeof rest === "object" && Object.keys(rest).length > 0) further.push(rest);
-    for (const each of further) add(each, (level.further ??= makeLevel()), `${path}.*`);
+    for (const each of further) add(each, (level.further ??= makeLevel(`${path}.*`)));
     if (level.rest ?? level.further) hasRecord = true;
-    add(json.items, level, path);
+    add(json.items, level);
     const variants = json.anyOf ?? json.oneOf ?? json.allOf;
-    for (const each of variants ?? json.prefixItems ?? []) add(each, level, path);
+    for (const each of variants ?? json.prefixItems ?? []) add(each, level);
     if (!json.type && !variants) isClosed = false;
     if (json.readOnly) hasReadOnly = true;
     const target = resolveReference(json, root);
-    if (target === undefined || open.has(target) || references++ >= REFERENCES_MAX) return;
-    open.add(target);
-    add(target, level, path);
+    if (target === undefined) return;
+    const outer = open.get(target);
+    if (outer) [level.repeats, isRecursive] = [outer, true];
+    if (outer || references++ >= REFERENCES_MAX) return;
+    open.set(target, level);
+    add(target, level);
     open.delete(target);
   };
-  add(root, top, "");
+  add(root, top);
   isClosed &&= !hasLoose;
-  return { optional, top: hasLoose || hasRecord ? top : undefined, isClosed, mayFreeze: hasReadOnly && !isClosed };
+  return {
+    optional,
+    top: hasLoose || hasRecord || isRecursive ? top : undefined,
+    isClosed,
+    mayFreeze: hasReadOnly && !isClosed,
+  };
 }
 
 /** Lists the paths of the fields that a loose object does not declare. */

@@ -60,7 +60,7 @@ export interface Differences {
 const isRecord = (value: unknown): value is Fields =>
   typeof value === "object" && value !== null && !isArray(value) && isPlainObject(value);
 
-/** @param top the declared fields, if the schema has a loose object or a record */
+/** @param top the declared fields, if the schema has a loose object, a record or a recursion */
 export function findDifferences(input: unknown, output: unknown, top?: Level, isShared = false): Differences {
   const found = { added: undefined, changed: undefined, undeclared: undefined, isJson: true, hasGap: false, isShared };
   compareLists(found, [input as never], [output as never], "", 0, 1, top);

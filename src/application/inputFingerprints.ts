@@ -148,20 +148,28 @@ function matchesPath(declared: string, path: string): boolean {
 }
 
 /**
- * Whether a path names an entry of a record. Its key is data, so it is no new field, unless it lies in one.
+ * Whether a path that a fingerprint lacks is still no new field, and lies in none. It then names an entry of a record,
+ * whose key is data, or a field that a recursive schema has declared further up.
  * @param isNew whether the output has a field at a path that the earlier schema did not have
  */
-function isRecordEntry(top: Level, path: string, isNew: (path: string) => boolean): boolean {
+function isNoNewField(top: Level, path: string, fingerprint: string, isNew: (path: string) => boolean): boolean {
   let [level, start, isKey] = [top, "", false];
   for (const name of path.split(".").slice(1)) {
     if (!isKey && isNew(start)) return false;
-    const inner = level.fields[name] ?? level.rest ?? level.further;
-    if (inner) [isKey, level] = [inner !== level.fields[name], inner];
+    const field = level.fields[name] ?? level.repeats?.fields[name];
+    const inner = field ?? level.rest ?? level.further;
+    if (inner) [isKey, level] = [inner !== field, inner];
     // A key may contain dots, but `*` stands for a whole one.
     else if (!isKey || start.endsWith(".*")) return false;
     start += `.${name}`;
   }
-  return isKey;
+  return isKey || hasPath(fingerprint, level.path);
+}
+
+/** Whether a path lies directly in an added object that the earlier schema did not name. */
+function hasNewParent(path: string, { added }: Differences, fingerprint: string): boolean {
+  const parent = path.slice(0, path.lastIndexOf("."));
+  return added?.[parent] !== undefined && !hasPath(fingerprint, parent);
 }
 
 /** Returns how a schema departs from the fingerprint of an input; undefined if it reads the input as before. */
@@ -171,8 +179,8 @@ export function findDeparture(declaration: Declaration, found: Differences, fing
   let inRecords: string[] | undefined;
   const isKnown = (path: string): boolean =>
     hasPath(fingerprint, path) ||
-    (inRecords ??= declaration.inRecords.filter((each) => hasPath(fingerprint, each))).some((each) =>
-      matchesPath(each, path),
+    (inRecords ??= declaration.inRecords.filter((each) => hasPath(fingerprint, each))).some(
+      (each) => matchesPath(each, path) && !hasNewParent(path, found, fingerprint),
     );
   const paths = keys(found.added ?? {});
   const known = paths.filter(isKnown);
@@ -180,7 +188,7 @@ export function findDeparture(declaration: Declaration, found: Differences, fing
     const unknown = new Set(paths);
     for (const path of known) unknown.delete(path);
     for (const path of unknown)
-      if (isRecordEntry(declaration.top, path, (each) => unknown.has(each))) return "would change";
+      if (isNoNewField(declaration.top, path, fingerprint, (each) => unknown.has(each))) return "would change";
   }
   const joined = joinDifferences(found, known);
   const isSame = fingerprint.startsWith(UNCHANGED) ? joined === "|" : fingerprint.startsWith(hashDifferences(joined));

@@ -135,6 +135,38 @@ test.each(FURTHER_KEYS)("The entries of a %s count like those of a record", (_, 
   expect(findChange(taxed, taxed, sent)).toBeUndefined();
 });
 
+test.each(FURTHER_KEYS)("A recursive %s can get a new field, but no further entry", (_, define) => {
+  const toTree = (shape: z.ZodRawShape, entries = {}): z.ZodType => {
+    const tree: z.ZodType = z.object({ ...shape, parts: define(z.lazy(() => tree)).default(entries) });
+    return tree;
+  };
+  const sent = { parts: { a: { parts: { b: {} } } } };
+  expect(findChange(toTree({}), toTree({ tax: z.int().default(0) }), sent)).toBeUndefined();
+  expect(findChange(toTree({}), toTree({}, { express: { parts: {} } }), sent)).toContain("would change");
+});
+
+test.each([
+  ["catchall", (tree: z.ZodType) => z.object({}).catchall(tree), { a: {} }],
+  ["record", (tree: z.ZodType) => z.record(z.string(), tree), { a: {} }],
+  ["list", (tree: z.ZodType) => z.array(tree), [{}]],
+])("An optional field cannot get a default deep in a recursive %s", (_, define, parts) => {
+  const toTree = (shape: z.ZodRawShape): z.ZodType => {
+    const tree: z.ZodType = z.object({ ...shape, parts: define(z.lazy(() => tree)).optional() });
+    return tree;
+  };
+  const taxed = toTree({ tax: z.int().default(900) });
+  expect(findChange(toTree({ tax: z.int().optional() }), taxed, { tax: 1, parts })).toContain("would change");
+  expect(findChange(taxed, taxed, { tax: 1, parts })).toBeUndefined();
+  expect(findChange(toTree({}), taxed, { parts })).toBeUndefined();
+});
+
+test("A new field can have the same schema as the further keys beside it", () => {
+  const fee = z.object({ cents: z.int(), tax: z.int().default(0) });
+  const before = z.object({ base: fee }).catchall(fee);
+  const after = before.extend({ express: fee.prefault({ cents: 0 }) });
+  expect(findChange(before, after, { base: { cents: 1 }, eu: { cents: 2 } })).toBeUndefined();
+});
+
 test("An object that takes further keys can get a new field, but not lose one that was sent", () => {
   const [before, sent] = [z.object({ cents: z.int() }), { cents: 1, eu: 2 }];
   const withRest = (each: z.ZodObject) => each.catchall(z.int());
