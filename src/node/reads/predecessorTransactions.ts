@@ -102,15 +102,14 @@ export class PredecessorOutcomeCollector {
       return false;
     const first = this.#chains.length;
     this.#chains.push(...chains);
-    const records: Buffer[] = [];
-    for (const { id, transaction } of predecessors.listAll()) {
-      const record = Buffer.alloc(RECORD_BYTES);
+    const records = Buffer.alloc(count * RECORD_BYTES);
+    predecessors.visitAll((id, transaction, index) => {
+      const record = records.subarray(index * RECORD_BYTES, (index + 1) * RECORD_BYTES);
       record.set(id);
       const chain = first + chains.indexOf(transaction.chainId);
       writeRecord(record, transaction.place, chain, this.#internReceipt(transaction.receipt));
-      records.push(record);
-    }
-    this.#records.push(Buffer.concat(records));
+    });
+    this.#records.push(records);
     this.#count += count;
     return true;
   }
@@ -251,13 +250,14 @@ export class PredecessorTransactions {
     });
   }
 
-  listAll(): { readonly id: Uint8Array; readonly transaction: EarlierTransaction }[] {
-    return this.#read((at) => {
+  /** Decodes one transaction at a time, because the objects of all can take a gigabyte. */
+  visitAll(visit: (id: Uint8Array, transaction: EarlierTransaction, index: number) => void): void {
+    this.#read((at) => {
       const records = at(this.#recordsAt, this.count * RECORD_BYTES);
-      return Array.from({ length: this.count }, (_, i) => {
+      for (let i = 0; i < this.count; i++) {
         const record = records.subarray(i * RECORD_BYTES, (i + 1) * RECORD_BYTES);
-        return { id: record.subarray(0, ID_BYTES), transaction: this.#decodeRecord(record, at) };
-      });
+        visit(record.subarray(0, ID_BYTES), this.#decodeRecord(record, at), i);
+      }
     });
   }
 

@@ -1,4 +1,6 @@
 /** Outcomes of transactions in earlier chains: they are written to a file once, and looked up there. */
+import { spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -21,7 +23,7 @@ const idOf = (name: string): Uint8Array => sha256(utf8(name));
 const CHAINS = ["ab".repeat(32), "cd".repeat(32)] as const;
 const DONE = utf8("done");
 
-function stored(value: Uint8Array): PredecessorTransactions | undefined {
+function store(value: Uint8Array): Parameters<typeof PredecessorTransactions.open> {
   const dir = mkdtempSync(join(root, "node"));
   const anchor = {
     header: new Uint8Array(100),
@@ -40,8 +42,10 @@ function stored(value: Uint8Array): PredecessorTransactions | undefined {
     encodeSnapshotParts(anchor, entries),
     () => true,
   )!;
-  return PredecessorTransactions.open(dir, { chainId: "", height: 1, id: "", applicationHeight: 1, state });
+  return [dir, { chainId: "", height: 1, id: "", applicationHeight: 1, state }];
 }
+
+const stored = (value: Uint8Array) => PredecessorTransactions.open(...store(value));
 
 test("each of many earlier transactions is found with its place and receipt", () => {
   const collector = new PredecessorOutcomeCollector(CHAINS[0]);
@@ -73,6 +77,17 @@ test("a chain that continues a continued chain knows the transactions of both", 
   const both = stored(second.encode(0))!;
   expect(both.find(idOf("first"))).toMatchObject({ chainId: CHAINS[0], place: { height: 9, index: 0 } });
   expect(both.find(idOf("second"))).toMatchObject({ chainId: CHAINS[1], place: { height: 4, index: 0 } });
+});
+
+test("many inherited transactions fit into a small heap", () => {
+  const [first, count] = [new PredecessorOutcomeCollector(CHAINS[0]), 300_000];
+  first.add(1, randomBytes(32 * count), undefined);
+  const module = new URL("../../../src/node/reads/predecessorTransactions.ts", import.meta.url);
+  const script = `const { PredecessorOutcomeCollector, PredecessorTransactions } = await import("${module.href}");
+    const earlier = PredecessorTransactions.open(...${JSON.stringify(store(first.encode(0)))});
+    console.log(new PredecessorOutcomeCollector("").addInheritedOutcomes(earlier) && String(earlier.count));`;
+  const flags = ["--max-old-space-size=64", "--input-type=module", "--eval", script];
+  expect(spawnSync(process.execPath, flags, { encoding: "utf8" }).stdout).toBe(`${count}\n`);
 });
 
 test("the collector takes no more transactions than fit into one entry of the state", () => {
