@@ -113,7 +113,10 @@ function* runPhases(
   const { counts } = new Flooder(simulation, plan, flooding);
   figures.rate = yield* measureRate(simulation, FLOOD_MS, () => inclusion.count);
   assertThroughputUnderAttack(figures.calmRate, figures.rate, indices);
-  if ((plan.ways.length > 0 && counts.offered === 0) || (plan.turns !== "honest" && counts.wastedTurns === 0))
+  // A turn counts only the time of work, so on a quiet chain the flooder's first one can come after the measurement.
+  if (plan.turns !== "honest")
+    yield* simulation.waitUntil("the flooder wastes a turn", () => counts.wastedTurns > 0, PRODUCERS * FLOOD_MS);
+  if (plan.ways.length > 0 && counts.offered === 0)
     throw new RuleBroken("conduct", "the planned flood takes place", JSON.stringify(counts), [flooding.index]);
 
   publishRemovalProposal(simulation, random.pick(honest), flooding);

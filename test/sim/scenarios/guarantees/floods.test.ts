@@ -30,3 +30,13 @@ it.each([
   expect(violation).toBeUndefined();
   expect(flood.longestMs).toBeLessThan(6_000);
 });
+
+it(
+  "A flood on a quiet chain lasts until the flooder has led, and the others then remove it",
+  { tags: ["release"] },
+  () => {
+    const { violation, flood } = runFlood(drawFloodPlan(389_375_252));
+    expect(flood).toMatchObject({ kind: "badlySigned", turns: "late", isQuiet: true });
+    expect(violation).toBeUndefined();
+  },
+);
