@@ -23,7 +23,7 @@ const TIME_END = HASH_END + 24;
 /** From this length on, the node's `sha256` takes fewer steps than a loop. */
 const LONG_TEXT = 100;
 
-const { keys } = Object;
+const { create, keys } = Object;
 
 /** The four digits of each byte. */
 const BYTES = Array.from({ length: 256 }, (_, byte) => [6, 4, 2, 0].map((bit) => DIGITS[(byte >> bit) & 3]).join(""));
@@ -147,23 +147,44 @@ function matchesPath(declared: string, path: string): boolean {
   return path.slice(end).endsWith(last);
 }
 
+/** The place in the declared fields to which the start of a path leads. */
+interface Position {
+  readonly start: string;
+  readonly level: Level;
+  readonly isKey: boolean;
+  /** Whether it leads through a further key at which the schema recurs. */
+  readonly isInRepeat: boolean;
+  /** The positions one name further, which the paths in a tree share. A boolean is the answer for all paths below. */
+  readonly next: Record<string, Position | boolean>;
+}
+
+function follow({ start, level, isKey, isInRepeat }: Position, name: string, unknown: Set<string>): Position | boolean {
+  if (!isKey && unknown.has(start)) return false;
+  const field = level.fields[name] ?? level.repeats?.fields[name];
+  const inner = field ?? level.rest ?? level.further;
+  // A key may contain dots, but `*` stands for a whole one. In a repeat, another variant's field can hide a record.
+  if (!inner && (!isKey || start.endsWith(".*"))) return isInRepeat;
+  if (inner?.repeats && inner === level.further) isInRepeat = true;
+  return { start: `${start}.${name}`, level: inner ?? level, isKey: !field, isInRepeat, next: create(null) };
+}
+
 /**
- * Whether a path that a fingerprint lacks is still no new field, and lies in none. It then names an entry of a record,
- * whose key is data, or a field that a recursive schema has declared further up.
- * @param isNew whether the output has a field at a path that the earlier schema did not have
+ * Whether one of the paths that a fingerprint lacks is still no new field, and lies in none. It then names an entry of a
+ * record, whose key is data, or a field that a recursive schema has declared further up.
  */
-function isNoNewField(top: Level, path: string, fingerprint: string, isNew: (path: string) => boolean): boolean {
-  let [level, start, isKey] = [top, "", false];
-  for (const name of path.split(".").slice(1)) {
-    if (!isKey && isNew(start)) return false;
-    const field = level.fields[name] ?? level.repeats?.fields[name];
-    const inner = field ?? level.rest ?? level.further;
-    if (inner) [isKey, level] = [inner !== field, inner];
-    // A key may contain dots, but `*` stands for a whole one.
-    else if (!isKey || start.endsWith(".*")) return false;
-    start += `.${name}`;
+function hasOldField(top: Level, unknown: Set<string>, fingerprint: string): boolean {
+  const root: Position = { start: "", level: top, isKey: false, isInRepeat: false, next: create(null) };
+  const isDeclared: Record<string, boolean> = {};
+  for (const path of unknown) {
+    const names = path.split(".");
+    let end: Position | boolean = root;
+    for (let at = 1; at < names.length && typeof end === "object"; at++)
+      end = end.next[names[at] as string] ??= follow(end, names[at] as string, unknown);
+    if (typeof end === "object")
+      end = end.isKey || (isDeclared[end.level.path] ??= hasPath(fingerprint, end.level.path));
+    if (end) return true;
   }
-  return isKey || hasPath(fingerprint, level.path);
+  return false;
 }
 
 /** Whether a path lies directly in an added object that the earlier schema did not name. */
@@ -187,8 +208,7 @@ export function findDeparture(declaration: Declaration, found: Differences, fing
   if (declaration.top && known.length < paths.length) {
     const unknown = new Set(paths);
     for (const path of known) unknown.delete(path);
-    for (const path of unknown)
-      if (isNoNewField(declaration.top, path, fingerprint, (each) => unknown.has(each))) return "would change";
+    if (hasOldField(declaration.top, unknown, fingerprint)) return "would change";
   }
   const joined = joinDifferences(found, known);
   const isSame = fingerprint.startsWith(UNCHANGED) ? joined === "|" : fingerprint.startsWith(hashDifferences(joined));

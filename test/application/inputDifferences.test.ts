@@ -160,6 +160,34 @@ test.each([
   expect(findChange(toTree({}), taxed, { parts })).toBeUndefined();
 });
 
+test("A record in a recursive catchall gets no further entry if two variants share a field's name", () => {
+  const toTree = (fees: Record<string, number>): z.ZodType => {
+    const next = z.lazy((): z.ZodType => part).optional();
+    const part = z.object({ cents: z.int(), fees: z.record(z.string(), z.int()).default(fees), parts: next });
+    const inner = z.lazy((): z.ZodType => tree);
+    const parts = z.record(z.string(), z.union([part, inner])).optional();
+    const tree = z.object({ parts, groups: z.object({}).catchall(inner).optional() });
+    return tree;
+  };
+  const sent = { groups: { a: { parts: { b: { parts: { c: { cents: 1 } } } } } } };
+  expect(findChange(toTree({ base: 5 }), toTree({ base: 5, express: 900 }), sent)).toContain("would change");
+  expect(findChange(toTree({ base: 5 }), toTree({ base: 5 }), sent)).toBeUndefined();
+});
+
+test("The check follows each node of a tree once, however many new fields lie below it", () => {
+  const declaration = toDeclaration({ type: "object", properties: { next: { $ref: "#" }, tax: { type: "integer" } } });
+  const toChain = (depth: number, fields: object): object => ({
+    ...fields,
+    ...(depth && { next: toChain(depth - 1, fields) }),
+  });
+  const found = findDifferences(toChain(20, {}), toChain(20, { tax: 0 }), declaration.top);
+  let reads = 0;
+  const { fields } = declaration.top!;
+  Object.defineProperty(declaration.top, "fields", { get: () => (reads++, fields) });
+  expect(findDeparture(declaration, found, " ")).toBeUndefined();
+  expect(reads).toBeLessThan(50);
+});
+
 test("A new field can have the same schema as the further keys beside it", () => {
   const fee = z.object({ cents: z.int(), tax: z.int().default(0) });
   const before = z.object({ base: fee }).catchall(fee);
