@@ -214,7 +214,7 @@ async function main(): Promise<number> {
     .option("--followers <n>", "number of followers", count)
     .option("--times <n>", "how often something goes wrong (prune: all kept blocks are replaced; answers: runs)", count)
     .option("--seconds <n>", "how long something goes wrong (migration: the load before and after it)", count)
-    .option("--seed <n>", "seed of the delays before kills (answers: of the first run)", count)
+    .option("--seed <n>", "seed of the delays before kills (answers: of the first run)", integer(0, 2 ** 31))
     .option("--parallel <n>", "number of runs at a time", integer(1, 50))
     .option("--checkout <dir>", "a built checkout whose nodes, commands and client are tested (default: this one)")
     .option("--blocks <n>", "length of the chain at the beginning", count)

@@ -50,7 +50,8 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
           () => describeViolations(history),
           (error: Error) => [`the run has not ended: ${error.stack}`],
         );
-        return wrong.length === 0 ? wrong : [...wrong, ...(await chain.describeHealth())];
+        if (wrong.length === 0) return wrong;
+        return [...wrong, `actions: ${JSON.stringify(history.actions)}`, ...(await chain.describeHealth())];
       });
       note(`  seed ${next} ${found.length === 0 ? "passed" : "FAILED"}: ${describePlan(plan)}`);
       // A sweep takes many minutes, so its faults are shown before its report.
