@@ -28,7 +28,7 @@ function connect(reply: (count: number, chain: { id: string; continues?: object 
           404,
           "TRANSACTION_NOT_FOUND",
           {
-            absentIfExpired: { from: 0, to: unrecordedBefore ?? START + 1 },
+            absentIfExpired: { from: 0, to: START + 1 },
             olderChains: chain.olderChains,
             unrecordedBefore,
           },
@@ -42,7 +42,7 @@ function connect(reply: (count: number, chain: { id: string; continues?: object 
       seen.executed.add(id);
       return json({ id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } });
     };
-  const nodes = new VirtualNodes({ a: createNode(), bare: createNode(START + 30_000) });
+  const nodes = new VirtualNodes({ a: createNode(), bare: createNode(Number.MAX_SAFE_INTEGER) });
   const sign = (digest: Uint8Array) => (seen.digests.push(toHex(digest)), Uint8Array.of(...digest, ...digest));
   const open = (names = ["a"]) =>
     nodes
@@ -127,7 +127,7 @@ test("A call with its caller's nonce is not signed again on the word of a node t
   });
   expect(seen.executed.size).toBe(1);
   await nodes.run(open(["bare", "a"]).outcome(call("2", 20_000)));
-  await nodes.run(open(["bare"]).outcome(call("3", 30_000)));
+  await nodes.run(open(["bare"]).outcome(call("3", genesisRoute.example.limits.expiryAheadMs + 1)));
   expect(seen.executed.size).toBe(3);
 });
 

@@ -16,7 +16,7 @@ import { findTransactionOnAnyNode } from "./transactionState.ts";
 export async function signOnce(
   { bytes, isNew }: EncodedTransaction,
   signer: Signer,
-  { chainId, continues, time }: ChainIdentity,
+  { chainId, continues, latestOldExpiry }: ChainIdentity,
   caller: HttpCaller,
   options: ReadOptions & WithDeadline,
 ): Promise<Uint8Array> {
@@ -24,8 +24,8 @@ export async function signOnce(
   const { expiresAt } = attachTransactionId(bytes);
   const isKeyless = readKeyedOperations(bytes) === undefined;
   // After a reset of the time, an old transaction can have any expiry. One with a key is recognised by that.
-  const mayBeOld = isKeyless || expiresAt <= time + (caller.lifetimeMaxMs ?? Number.POSITIVE_INFINITY);
-  const earlierChains = new Set(mayBeOld ? [continues] : []);
+  const isEarly = expiresAt <= latestOldExpiry;
+  const earlierChains = new Set(isKeyless || isEarly ? [continues] : []);
   for (const earlierChain of earlierChains) {
     const { id, bytes: earlier } = attachTransactionId(await signEncodedTransaction(bytes, signer, earlierChain));
     const state = await retryUntil({ deadline: 0, ...options }, caller.platform, () =>
@@ -33,7 +33,8 @@ export async function signOnce(
     );
     if (state.status === "irreversible") return earlier;
     if (state.status !== "unknown") continue;
-    if (isKeyless && expiresAt < (state.unrecordedBefore ?? 0)) {
+    // A node without the earlier outcomes rules out no expiry, which must not keep every new call from being signed.
+    if (isKeyless && isEarly && expiresAt < (state.unrecordedBefore ?? 0)) {
       const message = `transaction ${id} may have run before the chain's recovery; ask a node whose genesis.state tells`;
       throw new ClientError("OUTCOME_UNKNOWN", message, { id });
     }

@@ -26,7 +26,7 @@ import {
 } from "./outcome.ts";
 import { backoffMs } from "../request/platform.ts";
 import { classifyFailure } from "../request/requestFailures.ts";
-import { markUnsent, type PreparedTransaction, preparedChains } from "./transactionEncoding.ts";
+import { markUnsent, type PreparedTransaction } from "./transactionEncoding.ts";
 import { isProvablyAbsent, lookUpTransaction } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
 
@@ -387,13 +387,8 @@ export class Submission<T extends SubmissionItem> {
    * become valid before the deadline.
    */
   #isOnlyEarly({ hasChosenExpiry, transaction }: T, { code }: Refusal): boolean {
-    const validFrom = this.#computeValidFrom(transaction.expiresAt);
+    const validFrom = transaction.expiresAt - this.#caller.aheadMs - (this.#caller.lifetimeMaxMs ?? 0);
     return hasChosenExpiry && code === "EXPIRES_TOO_LATE" && validFrom < this.#target.deadline;
-  }
-
-  /** Returns the time on this machine's clock from which the chain allows an expiry, ms since the epoch. */
-  #computeValidFrom(expiresAt: number): number {
-    return expiresAt - this.#caller.aheadMs - (this.#caller.lifetimeMaxMs ?? 0);
   }
 
   /** Looks up a refused transaction that an earlier attempt may have delivered, to see if it is included or expired. */
@@ -404,16 +399,7 @@ export class Submission<T extends SubmissionItem> {
     const absentFrom = state?.status === "unknown" ? state.absentIfExpired?.from : undefined;
     const isAbsent = expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY);
     const { refusal } = item;
-    const { chainId } = this.#caller;
-    const hasBadSignature = refusal?.code === BAD_SIGNATURE_CODE;
-    // After a reset of the time, a transaction of an earlier chain can expire later than this chain allows. A node that
-    // lacks the earlier chain does not know of the reset and soon calls it absent, but still refuses its signature.
-    const isTooLate = this.#computeValidFrom(expiresAt) > this.#askedAt;
-    // Without a signature, or once the time has caught up with such an expiry, only this shows the transaction's age.
-    const isOfOtherChain = (preparedChains.get(item.transaction) ?? chainId) !== chainId;
-    const mayPredateReset = isAbsent ? isTooLate && (hasBadSignature || isOfOtherChain) : isTooLate || isOfOtherChain;
-    const isInNoEarlierChain =
-      state?.status === "unknown" && (mayPredateReset ? 0 : expiresAt) >= (state.unrecordedBefore ?? 0);
+    const isInNoEarlierChain = state?.status === "unknown" && expiresAt >= (state.unrecordedBefore ?? 0);
     const isFirstRefusal = refusal && !item.mayBeAccepted && !item.wasKnown && !item.expiryRefusal;
     const hasExpired = state !== undefined && isProvablyAbsent(state, expiresAt);
     if (state !== undefined && "height" in state) {
@@ -423,7 +409,7 @@ export class Submission<T extends SubmissionItem> {
       item.settled = { status: "invalid", id, ...this.#explainExpiry(item, refusal)! };
     else if (hasExpired || (await this.#host.isFutile(item, isAbsent && isInNoEarlierChain))) {
       // These bytes cannot run, but another client may have signed the caller's nonce for the recovered chain.
-      const maySignAgain = item.wasKnown && hasBadSignature;
+      const maySignAgain = item.wasKnown && refusal?.code === BAD_SIGNATURE_CODE;
       if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;
       else if (hasExpired) this.#onExpired(item);
       else item.settled = { status: "invalid", id, ...((refusal ?? item.lateRefusal) as Refusal) };

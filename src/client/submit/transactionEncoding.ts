@@ -102,9 +102,6 @@ export function encodeTransactionInput(
   throw createArgumentError(message, { nodeCode: code });
 }
 
-/** The id of the chain for which this process has prepared a transaction, if a node had told it. */
-export const preparedChains = new WeakMap<PreparedTransaction, string | undefined>();
-
 /**
  * Prepares a transaction that the caller can store and submit more than once.
  * @param chosenExpiry the expiry that the client has chosen, if its caller has named no lifetime
@@ -112,13 +109,11 @@ export const preparedChains = new WeakMap<PreparedTransaction, string | undefine
  */
 export function toPreparedTransaction(
   { bytes, isNew }: EncodedTransaction,
-  chainId?: string,
   chosenExpiry?: number,
 ): PreparedTransaction {
   const prepared = attachTransactionId(bytes);
   if (isNew) unsentTransactions.add(prepared);
   if (prepared.expiresAt === chosenExpiry) chosenExpiries.add(prepared);
-  preparedChains.set(prepared, chainId);
   return prepared;
 }
 

@@ -295,12 +295,14 @@ export class PredecessorChains {
   /** A lookup that finds nothing reports this, because a client may be about to sign the transaction again. */
   readonly scope: PredecessorScope;
 
-  private constructor(transactions: PredecessorTransactions | undefined, absentFrom: number, genesis: Genesis) {
+  private constructor(
+    transactions: PredecessorTransactions | undefined,
+    absentFrom: number,
+    unrecordedBefore = absentFrom,
+  ) {
     this.#transactions = transactions;
     this.absentFrom = absentFrom;
     const olderChains = transactions?.chains.slice(1) ?? [];
-    // After a reset of the time, `absentFrom` can be years ahead, and would keep new transactions from being signed.
-    const unrecordedBefore = Math.min(absentFrom, genesis.time + 1 + genesis.limits.expiryAheadMs);
     this.scope = { ...(olderChains.length > 0 && { olderChains }), ...(unrecordedBefore > 0 && { unrecordedBefore }) };
   }
 
@@ -315,13 +317,13 @@ export class PredecessorChains {
     const unknown = time + 1;
     try {
       const transactions = PredecessorTransactions.open(dir, continues);
-      if (transactions === undefined) return new PredecessorChains(undefined, unknown, genesis);
+      if (transactions === undefined) return new PredecessorChains(undefined, unknown);
       const { since } = transactions;
-      return new PredecessorChains(transactions, since === 0 ? 0 : since + limits.expiryAheadMs, genesis);
+      return new PredecessorChains(transactions, since === 0 ? 0 : since + limits.expiryAheadMs);
     } catch (error) {
       failed(getErrorMessage(error));
-      // A signed transaction in the table can outlive the genesis time.
-      return new PredecessorChains(undefined, unknown + limits.expiryAheadMs, genesis);
+      // A signed transaction in the table can outlive the genesis time, and after a reset of the time by any length.
+      return new PredecessorChains(undefined, unknown + limits.expiryAheadMs, Number.MAX_SAFE_INTEGER);
     }
   }
 
