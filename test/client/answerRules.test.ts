@@ -20,6 +20,7 @@ const UNINFORMED = { calls: [{ ...PENDING, informedAt: PENDING.start }], actions
 const JUMP = { name: "clock", jumpedTo: DAY_MS };
 const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
 const BARE = { ...OPENING, told: "done", lacksResult: true } as const;
+const APPROVED = call(2_000, { told: "done", id: "first", lacksResult: true, approves: true });
 const STARVED = [{ start: 0, end: 30_000 }];
 /** Calls of other orders that fail in a block every two seconds. */
 const PROGRESS = Array.from({ length: 12 }, (_, n) =>
@@ -63,6 +64,26 @@ test.each<[string, Partial<History>, string?]>([
   [
     "a success that a recovery must keep",
     { calls: [DONE], actions: recover(5) },
+    "is told done, but was never executed",
+  ],
+  [
+    "a success that the survivor of a recovery has lacked for long",
+    { calls: [DONE], actions: [act(9_000, { recovery: { stoppedAt: 9_050, lastBlock: 4 } })] },
+  ],
+  [
+    "a success that only the heights of a later chain seem to drop",
+    { calls: [DONE], actions: [...recover(5), act(200, { recovery: { stoppedAt: 250, lastBlock: 1 } })] },
+    "is told done, but was never executed",
+  ],
+  ["a repeated approval that has ended its request as void", { calls: [refuse({ id: "first" }), APPROVED] }],
+  [
+    "a repeated approval whose first transaction nobody has sent",
+    { calls: [refuse({ id: "other" }), APPROVED] },
+    "is told done, but was never executed",
+  ],
+  [
+    "a repeated order whose first transaction has failed",
+    { calls: [refuse({ id: "first" }), { ...APPROVED, approves: false }] },
     "is told done, but was never executed",
   ],
   ["another result", { calls: [DONE], executions: [{ ...RUN, result: 2 }] }, "is told another result"],

@@ -251,6 +251,7 @@ async function recover({ chain, now }: Scene, survivor: NodeProcess, resetsTime:
   const lost = chain.producers.filter((node) => node !== survivor);
   await Promise.all(lost.map((node) => node.stop("SIGKILL")));
   await sleep(500);
+  const { height } = (await survivor.fetchStatus()).irreversible;
   await chain.stopAll();
   const [stoppedAt, out] = [now(), chain.nameFile("recovered")];
   const report = await chain.run(
@@ -258,10 +259,11 @@ async function recover({ chain, now }: Scene, survivor: NodeProcess, resetsTime:
     ...lost.flatMap(({ node }) => ["--lost", node.name]),
     ...chain.producers.flatMap(({ node }) => ["--producer", node.name]),
   );
+  const { continues, time } = JSON.parse(report);
+  if (continues.height < height) throw new Error(`the recovery has dropped block ${height}, which its node had`);
   for (const node of chain.nodes) await chain.replaceDirectory(node);
   chain.genesis = `${out}/genesis.json`;
   await chain.joinAndStart("--vote-record", "first");
-  const { continues, time } = JSON.parse(report);
   // The new chain's time stands still until the unsigned transactions of the old one have expired.
   const lead = time > Date.now() && !isDaysAhead(time) && { jumpedTo: time };
   chain.aheadUntil = time;

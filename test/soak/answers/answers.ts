@@ -3,7 +3,7 @@
  * they were told. Runs mostly wait, so several go on at once.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KvEntry } from "../../../src/client/index.ts";
 import { PACKAGE } from "../../../tools/bench/project.ts";
@@ -25,6 +25,7 @@ const CALL_EVERY_MS = { busy: 250, quiet: 1_500 };
 const BUSY_MS = 2_500;
 /** Chance of a burst after an action. A call of isolated code costs much more than a `put`. */
 const BURST_CHANCE = { kv: 1, orders: 0.25 };
+const FAILED_RUNS = join(PACKAGE, ".cache", "answers");
 
 export async function checkAnswers({ seed, times, parallel, checkout, dir, note }: SoakOptions): Promise<SoakReport> {
   const seeds = Array.from({ length: times }, (_, index) => seed + index);
@@ -57,8 +58,13 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
       // A sweep takes many minutes, so its faults are shown before its report.
       if (times > 1) for (const each of found) if (each.startsWith("A call")) note(`    ${each}`);
       const repeat = `npm run soak answers -- --seed ${next} --times 1${checkout && ` --checkout ${checkout}`}`;
-      if (found.length > 0) faults.push([repeat, ...found].join("\n    "));
-      if (dir !== "") writeFileSync(join(dir, `${next}.json`), JSON.stringify({ plan, found, ...history }));
+      // A seed does not repeat the machine's timing, so only the history explains some faults.
+      const file = join(dir || FAILED_RUNS, `${next}.json`);
+      if (found.length > 0) faults.push([repeat, `history: ${file}`, ...found].join("\n    "));
+      if (dir !== "" || found.length > 0) {
+        mkdirSync(dirname(file), { recursive: true });
+        writeFileSync(file, JSON.stringify({ plan, found, ...history }));
+      }
       for (const pair of listPairs(history)) pairs.add(pair);
       figures.runs++;
       figures.calls += history.calls.length;
@@ -69,7 +75,6 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
         if (standstills.some((each) => overlaps(each, call))) figures["calls during a starved standstill"]++;
     }
   };
-  if (dir !== "") mkdirSync(dir, { recursive: true });
   await Promise.all(Array.from({ length: Math.min(parallel, times) }, work));
   const undrawn = listPossiblePairs().filter((pair) => !pairs.has(pair));
   return { figures: { ...figures, ...(times > 1 && { "pairs never drawn": undrawn.join(", ") || "none" }) }, faults };

@@ -346,6 +346,7 @@ export class Callers {
       signer,
       key,
       opens,
+      approves: operation === "approve",
       ...limit,
       ...(choosesExpiry && { expiresInMs: 5_000 }),
     };

@@ -27,7 +27,9 @@ export function checkHistory(recorded: History): Violation[] {
   const orders = new Map<string, Order>();
   for (const [name, calls] of Map.groupBy(history.calls.map(toOwnEffect), ({ order }) => order)) {
     const runs = executions.get(name) ?? [];
-    const kept = calls.filter((call) => /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history));
+    const kept = calls.filter(
+      (call) => /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history) && !isVoid(call, calls, runs),
+    );
     const order = { calls, runs, kept };
     orders.set(name, order);
     report(judgeExecutions(order, history), calls.at(-1)!);
@@ -107,13 +109,20 @@ export function overlaps(a: Period, b: Period): boolean {
 /** Whether a call was told of a block that a recovery has dropped, because the surviving node lacked it. */
 function isLost(call: Call, runs: readonly Execution[], { actions }: History): boolean {
   if (call.id !== undefined && runs.some(({ id }) => id === call.id)) return false;
-  return actions.some(
-    ({ start, recovery }) =>
-      recovery !== undefined &&
-      call.start < recovery.stoppedAt &&
-      call.end > start - SETTLING_MS &&
-      (call.height ?? Infinity) > recovery.lastBlock,
+  // A recovery begins the heights again, so only those that ended a chain on which the call was under way count.
+  const recoveries = actions.flatMap(({ recovery }) => recovery ?? []);
+  return recoveries.some(
+    ({ stoppedAt, lastBlock }, at) =>
+      call.start < stoppedAt &&
+      call.end > (recoveries[at - 1]?.stoppedAt ?? 0) &&
+      (call.height ?? Infinity) > lastBlock,
   );
+}
+
+/** Whether a success without its result is that of an approval which has ended its request without running it. */
+function isVoid(call: Call, calls: readonly Call[], runs: readonly Execution[]): boolean {
+  if (!call.approves || !call.lacksResult || runs.length > 0) return false;
+  return calls.some(({ told, id = call.id }) => id === call.id && (told === "not done" || told === "unknown"));
 }
 
 /** Whether the chain's time has jumped a week past the use of a key, before `end`. */

@@ -45,6 +45,8 @@ export interface Call extends Answer, Period {
   readonly lacksSignature?: boolean;
   /** The order for which the call opens a request. The call itself executes nothing. */
   readonly opens?: string | undefined;
+  /** True if the call approves a request. It succeeds also if it ends that as void, which only its result tells. */
+  readonly approves?: boolean;
   /** The lifetime that the caller has chosen, if any. */
   readonly expiresInMs?: number | undefined;
   /** True if an earlier call may have sent the same transaction: its bytes are stored, or the caller has chosen its nonce. */
