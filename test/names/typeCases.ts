@@ -162,6 +162,12 @@ export const pay: typeof payer.pay = (...given) => payer.pay(...given);
 export const repay: typeof payer.pay = (input, options) => payer.pay(input, { ...options, idempotencyKey: options?.idempotencyKey ?? "a" });
 const teller = testChain(application("teller", {}).operation("say", id.shape.id, () => 1)).as();
 export const resay: typeof teller.say = (input, options) => teller.say(input, { ...options });
-payer.pay({ id: "a" }, "key"); // error: not assignable
+type PayOptions = NonNullable<Parameters<typeof payer.pay>[1]>;
+export interface LabelledOptions extends PayOptions { label: string }
+export const required: Required<PayOptions> = { idempotencyKey: "a" };
+true satisfies Equal<keyof PayOptions, "idempotencyKey">;
+payer.pay({ id: "a" }, { idempotencykey: "a" }); // error: idempotencykey
+new Map([["a", { id: "a" }]]).forEach(payer.pay);
+payer.pay({ id: "a" }, { idempotencyKey: 1 }); // error: not assignable
 export const unanswered = (view: RequestView): WaitingRequest | false => "missing" in view && view;
 `;
