@@ -270,7 +270,7 @@ const changesSchema = z.object({
   mixedFields: z
     .record(z.string(), z.array(z.string()))
     .optional()
-    .describe("for each collection, those in fields for which its schema names several types"),
+    .describe("for each collection, those in fields for which its schema allows several types"),
   partlyDescribed: z
     .array(z.string())
     .optional()

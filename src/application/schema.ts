@@ -93,12 +93,22 @@ function formatIssue({ path = [], message }: Issue): string {
   return place === "" ? message : `${place}: ${message}`;
 }
 
+/** The `$comment` of a value that a function computes. Its JSON Schema names no type, as does that of any value. */
+export const CONVERTED = "converted";
+
+function markConverted(part: {
+  zodSchema: { _zod: { def: { type: string } } };
+  jsonSchema: { $comment?: string };
+}): void {
+  if (part.zodSchema._zod.def.type === "transform") part.jsonSchema.$comment = CONVERTED;
+}
+
 /** Converts a schema to JSON Schema; undefined if the library cannot. */
 export function toJsonSchema(schema: Schema, side: "input" | "output" = "input"): unknown {
   try {
     // This option makes Zod emit "any" for a field that JSON Schema cannot express, so that the other fields are still
     // described.
-    const libraryOptions = { unrepresentable: "any" };
+    const libraryOptions = { unrepresentable: "any", ...(side === "output" && { override: markConverted }) };
     return schema["~standard"].jsonSchema?.[side]?.({ target: "draft-2020-12", libraryOptions });
   } catch {
     return undefined; // for instance, for a schema that transforms

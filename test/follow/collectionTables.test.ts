@@ -577,6 +577,20 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       expect(await databases.query("unions", "SELECT * FROM report")).toEqual([{ ref: "A-1", upper: "A" }]);
     });
 
+    test.each([
+      ["unknown", z.unknown()],
+      ["anything", z.any().optional()],
+      ["annotated", z.unknown().describe("as sent").nullable()],
+    ])("A field that takes any value is jsonb in a new copy, and after a conversion: %s", async (name, extra) => {
+      const schema = z.object({ extra, note: z.unknown().transform(String).nullable() });
+      const forms = listSchemaFields({ items: toJsonSchema(schema, "output") });
+      for (const items of [1, 2]) {
+        await copyDescribed(name, { ...forms, convertedBy: { items } }, { extra: "a", note: "b" });
+        const rows = await databases.query(name, "SELECT extra #>> '{}' AS extra, upper(note) FROM items");
+        expect(rows).toEqual([{ extra: "a", upper: "B" }]);
+      }
+    });
+
     test("A field with several types is jsonb also if an upgrade adds it", async () => {
       await write("added", item({ size: 1 }));
       await copyDescribed("added", { fields: { items: { ref: "json" } }, mixedFields: { items: ["ref"] } }, { ref: 1 });

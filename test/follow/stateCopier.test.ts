@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { ClientError } from "../../src/client/index.ts";
 import { StateCopier } from "../../src/follow/stateCopier.ts";
+import { listSchemaFields } from "../../src/http/json/schemaFields.ts";
 
 const GONE = "gone";
 const lost = (query: string) => Array.from({ length: 32 }, () => [query, GONE]);
@@ -128,4 +129,26 @@ test("A collection that an upgrade adds gets the names of its key", async () => 
   collection = "orders";
   await state.begin(1);
   expect(names).toEqual([["id of items"], ["id of orders"]]);
+});
+
+test.each([
+  ["lists no mixed fields, as one of release 0.7.0, may mix each of the type json", {}, ["extra"]],
+  [
+    "knows that no field is mixed says so",
+    listSchemaFields({ items: { properties: { extra: { type: "array" } } } }),
+    [],
+  ],
+])("A node that %s", async (_, described, expected) => {
+  const client = { get: async () => ({ ...page(1), fields: { items: { extra: "json", n: "number" } }, ...described }) };
+  const found: unknown[] = [];
+  const tables = { height: 0, begin: () => undefined, put: ([{ mixed }]) => found.push(mixed) };
+  const { signal } = new AbortController();
+  await new StateCopier(
+    client as never,
+    tables as never,
+    signal,
+    async () => ({}),
+    () => 0,
+  ).begin(1);
+  expect(found).toEqual([expected]);
 });

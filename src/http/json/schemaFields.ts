@@ -1,6 +1,7 @@
 /** Lists the top-level fields that the JSON Schemas of collections declare, from which `cairn follow` makes columns. */
 import { isObject } from "../../../base/jsonGuards.ts";
 import type { ChangesAnswer } from "../../api/collections.ts";
+import { CONVERTED } from "../../application/schema.ts";
 
 type JsonSchema = Readonly<Record<string, unknown>>;
 
@@ -27,7 +28,7 @@ function describeCollections(schemas: Readonly<Record<string, unknown>>): Descri
   const mixedFields = all.flatMap(({ name, mixed }) => (mixed.length > 0 ? [[name, mixed] as const] : []));
   return {
     fields: Object.fromEntries(all.map(({ name, fields }) => [name, fields])),
-    ...(mixedFields.length > 0 && { mixedFields: Object.fromEntries(mixedFields) }),
+    mixedFields: Object.fromEntries(mixedFields),
     ...(partlyDescribed.length > 0 && { partlyDescribed }),
   };
 }
@@ -51,8 +52,10 @@ function listFields(root: unknown): { fields: Record<string, string>; mixed: str
     ({ type = "object", properties, additionalProperties, patternProperties }) =>
       type === "object" && (!isObject(properties) || Boolean(additionalProperties) || Boolean(patternProperties)),
   );
-  // A variant that converts its input names no type, so it does not count.
-  const mixed = [...types].flatMap(([name, all]) => ([...all].filter(Boolean).length > 1 ? name : []));
+  // A variant that converts its input does not count. Any other without a type takes values of all types.
+  const mixed = [...types].flatMap(([name, all]) =>
+    all.has(undefined) || [...all].filter((type) => type !== CONVERTED).length > 1 ? name : [],
+  );
   return { fields: Object.fromEntries(Array.from(types, ([name, all]) => [name, toFieldType(all)])), mixed, isOpen };
 }
 
@@ -66,7 +69,7 @@ function listTypes(schema: JsonSchema): unknown[] {
   const values: unknown = "const" in schema ? [schema["const"]] : schema["enum"];
   const types = Array.isArray(values)
     ? values.map((each) => (each === null ? "null" : typeof each))
-    : [schema["type"]].flat();
+    : [schema["type"] ?? (schema["$comment"] === CONVERTED ? CONVERTED : undefined)].flat();
   return types.flatMap((type) => (type === "null" ? [] : [type === "integer" ? "number" : type]));
 }
 
