@@ -200,6 +200,8 @@ describe("reads", () => {
       code: "TIMEOUT",
       message: "http://a: no answer within 500 ms",
     });
+    const ofCall = { deadline: nodes.time.now + 700 } as never;
+    await expect(nodes.run(nodes.client().status(ofCall))).rejects.toThrow("no answer within 700 ms");
     await expect(nodes.run(nodes.client().status({ signal: AbortSignal.abort() }))).rejects.toMatchObject({
       code: "ABORTED",
     });

@@ -85,8 +85,9 @@ export async function readWithFailover<T>(
 ): Promise<T> {
   const options = checkOptions(given);
   const { nodes, platform } = caller;
-  const { timeoutMs = TIMEOUT_MS, maxBytes = RESPONSE_MAX_BYTES, signal, method = "GET", body, accept } = options;
-  const { deadline = platform.now() + timeoutMs, sender = caller } = options;
+  const { maxBytes = RESPONSE_MAX_BYTES, signal, method = "GET", body, accept, sender = caller } = options;
+  const now = platform.now();
+  const { deadline = now + (options.timeoutMs ?? TIMEOUT_MS), timeoutMs = Math.max(0, deadline - now) } = options;
   const { current = CHAIN_DEPENDENT_PATHS.test(path) && (method === "GET" || path.startsWith("/v1/query/")) } = options;
   const valueIn = (node: PooledNode, answer: NodeResponse | NoResponse): ReadResult<T> | undefined => {
     if (answer.kind === "answer" && answer.status === 200) return parseResponseBody(answer, take);
