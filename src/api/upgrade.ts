@@ -69,7 +69,9 @@ const checkedCallsSchema = z.object({
   examples: z.array(z.object({ key: z.string(), message: z.string() })),
   ending: misfitsSchema
     .optional()
-    .describe("accepted calls that would fail, because the code would run them with another input"),
+    .describe(
+      "accepted calls that would fail, because the code would run them with another input, or runs out of their steps; only a few of each operation are run",
+    ),
   changed: misfitsSchema
     .optional()
     .describe("accepted calls that would run with another input than under the code in force"),

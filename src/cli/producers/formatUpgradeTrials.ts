@@ -65,8 +65,8 @@ export function listTrialWarnings(subject: string, trials: readonly NodeTrialRes
     ),
     ...warn(
       trial?.waitingCalls?.ending,
-      "changes the input of # of the waiting calls and jobs, so they would fail when they are due",
-      keepInputs,
+      "cannot run at least # of the waiting calls and jobs, so they would fail when they are due",
+      "If an input changes by mistake, let the schema read it as before.",
     ),
     ...warn(
       trial?.failedCalls?.ending,
@@ -160,7 +160,7 @@ function describeBackgroundMigration({ switchMs, totalMs, counted, collections }
 
 function describeAcceptedCalls(title: string, { count, checked, refused, ending, changed }: CheckedCalls): string {
   const others = (ending?.count ?? 0) + (changed?.count ?? 0);
-  const differing = others > 0 ? `, but changes the input of ${others}` : "";
+  const differing = others > 0 ? `, with a warning for ${others}` : "";
   const unchecked = checked < count ? `, and ${count - checked} were not checked` : "";
   return `${title}: the code accepts ${checked - refused} of ${count}${differing}${unchecked}.`;
 }

@@ -2,7 +2,7 @@
 import type { Misfits } from "../../api/upgrade.ts";
 import { toPrintable } from "../../system/displayText.ts";
 
-const EXAMPLES_MAX = 5;
+export const EXAMPLES_MAX = 5;
 
 export class MisfitList {
   readonly found = { count: 0, examples: [] as string[] } satisfies Misfits;
@@ -12,8 +12,8 @@ export class MisfitList {
     this.#listsAll = listsAll;
   }
 
-  add(text: string): void {
-    if (this.found.count++ < EXAMPLES_MAX || this.#listsAll) this.found.examples.push(text);
+  add(text: string, isListed = this.#listsAll): void {
+    if (this.found.count++ < EXAMPLES_MAX || isListed) this.found.examples.push(text);
   }
 }
 

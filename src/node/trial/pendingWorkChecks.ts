@@ -25,9 +25,8 @@ import { readCallFingerprint, type StoredInput } from "../../application/storedI
 import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import { type Subject, toBatches } from "./entryQueries.ts";
 import { compareInputs } from "./inputChecks.ts";
-import { MisfitList } from "./misfits.ts";
+import { EXAMPLES_MAX, MisfitList } from "./misfits.ts";
 
-const EXAMPLES_MAX = 5;
 const MESSAGE_CHARACTERS = 300;
 const PAGE_CALLS = 200;
 const FAILED_CALLS_MAX = 2_000;
@@ -59,19 +58,28 @@ export interface Comparison {
 /**
  * Checks how the new code reads the waiting and failed scheduled calls, including repeating calls and job batches.
  * Skips the migration's own call.
+ * @param outOfSteps describes by their keys the waiting calls that run out of their steps
  */
-export function checkScheduledCalls(comparison: Comparison): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
+export function checkScheduledCalls(
+  comparison: Comparison,
+  outOfSteps: ReadonlyMap<string, string>,
+): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
   const { stored: state } = comparison;
   const waiting =
     countCalls(state).reduce((sum, each) => sum + each) - (findCallByKey(state, MIGRATION_CALL.key) ? 1 : 0);
   const failed = countFailedCalls(state) - (findFailedCall(state, MIGRATION_CALL.key) ? 1 : 0);
   return {
-    ...(waiting > 0 && { waitingCalls: validateCalls(listWaitingCalls(state), waiting, comparison) }),
+    ...(waiting > 0 && { waitingCalls: validateCalls(listWaitingCalls(state), waiting, comparison, outOfSteps) }),
     ...(failed > 0 && { failedCalls: validateCalls(listFailedCalls(state, FAILED_CALLS_MAX), failed, comparison) }),
   };
 }
 
-function validateCalls(calls: Iterable<Call>, count: number, comparison: Comparison): CheckedCalls {
+function validateCalls(
+  calls: Iterable<Call>,
+  count: number,
+  comparison: Comparison,
+  outOfSteps?: ReadonlyMap<string, string>,
+): CheckedCalls {
   const { proposed, loadInForce, stored, onProgress, listsAll } = comparison;
   const examples = new Map<string, { key: string; message: string }>();
   const [ending, changed] = [new MisfitList(listsAll), new MisfitList(listsAll)];
@@ -88,6 +96,12 @@ function validateCalls(calls: Iterable<Call>, count: number, comparison: Compari
       onProgress({ phase: "calls", done: checked++, total: count });
       const finding = inputs[at] && findings.next().value;
       const refusal = findRefusal(call, comparison);
+      const lackOfSteps = refusal === undefined && !finding?.ends && outOfSteps?.get(call.key);
+      if (lackOfSteps) {
+        // Only its line gives the remedy, so other findings must not displace it.
+        ending.add(`${call.key}: ${lackOfSteps}`, true);
+        continue;
+      }
       const message = (refusal ?? (finding && `${inputs[at]?.name}: ${finding.text}`))?.slice(0, MESSAGE_CHARACTERS);
       if (message === undefined) continue;
       if (refusal === undefined) {

@@ -29,6 +29,7 @@ import {
   listWaitingCalls,
 } from "./pendingWorkChecks.ts";
 import { listTurnedBack } from "./revisitWatcher.ts";
+import { findCallsOutOfSteps } from "./stepChecks.ts";
 import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
 import { TrialChain } from "./trialChain.ts";
 import type { CollectionChange, TrialState } from "./trialState.ts";
@@ -189,11 +190,13 @@ export function runTrial(
     .flatMap((name) => countVanishedFields(name, [stored, state], (done) => onChecked(name, done)));
   const comparison = { proposed, loadInForce: findInForce, keepsCode, stored, onProgress: reportProgress, listsAll };
   const requestInputs = checkRequestInputs(comparison);
+  const codes = { application, chain, loadInForce: tryLoadInForce, continueWith, onProgress: reportProgress };
   const found = {
     entryCheck,
     ...(changedEntries.length > 0 && { changedEntries }),
     ...(vanishedFields.length > 0 && { vanishedFields }),
-    ...(supportsScheduledCalls(application, decided.rules) && checkScheduledCalls(comparison)),
+    ...(supportsScheduledCalls(application, decided.rules) &&
+      checkScheduledCalls(comparison, findCallsOutOfSteps(listWaitingCalls(stored), codes))),
     ...(requestInputs && { requestInputs }),
   };
   const { count, examples } = entryCheck.misfits;

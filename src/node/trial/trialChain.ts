@@ -1,12 +1,17 @@
 /** Executes the blocks of an upgrade trial: the upgrade block, then one block per scheduled call. */
+import { utf8 } from "../../../base/bytes.ts";
+import { readDueTimeFromNonce, SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
+import { dequeueCall } from "../../../chain/execution/calls/roundRobinQueues.ts";
+import { consumeCapacity } from "../../../chain/execution/calls/scheduleCapacity.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import {
   BlockExecution,
   type BlockExecutionContext,
   type ExecutionEnvironment,
 } from "../../../chain/execution/execution.ts";
-import { type BlockUndo, NO_STATE_HASH } from "../../../chain/state/state.ts";
+import { encodeCallTransaction, type WaitingCall } from "../../../chain/execution/schedule.ts";
+import { type BlockUndo, NO_STATE_HASH, State } from "../../../chain/state/state.ts";
 import type { TrialState } from "./trialState.ts";
 
 type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" | "setsBefore">;
@@ -60,6 +65,23 @@ export class TrialChain {
     this.copy.onBlock(this.#next.height - 1, block.finish(NO_STATE_HASH).undo);
     this.#idleBlocks = block.count === 0 ? this.#idleBlocks + 1 : 0;
     if (this.#idleBlocks > IDLE_BLOCKS_MAX) throw new Error("no block runs the next piece of the migration");
+  }
+
+  /** Executes a waiting call at its time, as if no other came before it, and discards its changes. @returns its receipt */
+  dryRunCall(call: WaitingCall): Uint8Array {
+    const { height, sets } = this.#next;
+    const time = Math.max(this.#next.time, readDueTimeFromNonce(call.nonce));
+    const state = new State(this.copy.state, height - 1);
+    const block = new BlockExecution(
+      { ...this.#setting, state, duplicates: new DuplicateWindow(0) },
+      { height, time, parentTime: time - 1, view: 0, sets, setsBefore: sets },
+    );
+    dequeueCall(state, call, { height, time, index: 0 });
+    consumeCapacity(state, call, time);
+    state.commitTransaction();
+    const transaction = { payload: utf8(call.payload), nonce: call.nonce, expiresAt: SCHEDULED_EXPIRY };
+    const id = computeTransactionId(encodeCallTransaction(call));
+    return block.executeDryRun(transaction, id, { ...call, tier: "priority", readyAt: time });
   }
 
   #beginBlock(): BlockExecution {

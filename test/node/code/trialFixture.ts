@@ -13,7 +13,7 @@ import { runTrial, type TrialPlan } from "../../../src/node/trial/runTrial.ts";
 import { TrialChain } from "../../../src/node/trial/trialChain.ts";
 import { TrialState } from "../../../src/node/trial/trialState.ts";
 
-const LIMITS = {
+export const LIMITS = {
   ...GENESIS_DEFAULTS,
   blockBytes: 2 ** 20,
   blockTransactions: 1_000,
@@ -45,14 +45,14 @@ function copyState(stored: StateView): TrialState {
 
 /** Runs a whole trial on a state, or on that of a test chain of the code in force. */
 export function tryCode(
-  inForce: Application & Pick<DefinedApplication<{}, {}, {}>, "openState">,
+  inForce: Application,
   application: Application,
   source: StateView | { readonly time: number; readonly state: object },
   options: Partial<Pick<TrialPlan, "hasRun" | "listsAll" | "packed">> = {},
 ): UpgradeTrial {
-  const opened = vi.spyOn(inForce, "openState");
+  const opened = "time" in source ? vi.spyOn(inForce as DefinedApplication<{}, {}, {}>, "openState") : undefined;
   if ("time" in source) (Object.values(source.state)[0] as Collection<unknown>).has("");
-  const stored = "time" in source ? (opened.mock.lastCall?.[0] as StateView) : source;
+  const stored = "time" in source ? (opened?.mock.lastCall?.[0] as StateView) : source;
   const [decided, tried] = [inForce, application].map(({ version }) => ({
     rules: RULES_VERSION,
     application: version,

@@ -1,0 +1,142 @@
+/** The trial of an upgrade warns of waiting calls that run out of their steps only under the new code. */
+import { expect, test, vi } from "vitest";
+import { utf8 } from "../../../base/bytes.ts";
+import type { Application, Scheduler } from "../../../chain/execution/application.ts";
+import { CallScheduler } from "../../../chain/execution/calls/callScheduler.ts";
+import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
+import { findCallByKey, toRunningCall, type WaitingCall } from "../../../chain/execution/schedule.ts";
+import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
+import { describeUpgradeTrials, listTrialWarnings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
+import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
+import { listTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
+import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
+import { BLOCK, packSource } from "../../runtime/isolation/guests.ts";
+import { foundState, LIMITS, tryCode } from "./trialFixture.ts";
+
+const DUE = BLOCK.time + 60_000;
+/** A list of this length fits into {@link STEPS} only without the check of its fingerprint. */
+const LONG = 400;
+const STEPS = 200_000;
+
+/** @param body that of the operations `pay`, `again` and `other` */
+async function load(body: string, fee = 0): Promise<Application> {
+  const source = `import { repeating } from "cairn-ledger/application";
+const schema = { "~standard": { version: 1, vendor: "none", validate: (lines) => ({ value: lines.map((line) => ({ ...line, fee: ${fee} })) }) } };
+const run = (lines, { rows }, { time }) => { ${body} };
+export default application("odd", { rows: collection() })
+  .operation("pay", schema, run).operation("other", schema, run).operation("again", schema, repeating(1000), run)
+  .operation("plan", any, ([key, name, length, steps], _, { schedule }) =>
+    schedule(key, ${DUE}, name, Array.from({ length }, (_, cents) => ({ cents })), { steps }));`;
+  return loadIsolatedApplication(await packSource(source));
+}
+
+const [first, fixed] = [await load(""), await load("/* a fix */")];
+
+type Plan = readonly [key: string, name: string, length: number, steps: number];
+
+function schedule(plans: readonly Plan[], hasFingerprints = true) {
+  const state = foundState(first);
+  const calls = new CallScheduler({ ...BLOCK, state, limits: LIMITS, runsCalls: true, hasShares: true, charge() {} });
+  const store: Scheduler["schedule"] = (key, at, payload, terms) =>
+    calls.methods.schedule(key, at, hasFingerprints ? payload : payload.trimEnd(), terms);
+  const context = { ...BLOCK, version: 1, scheduler: { ...calls.methods, schedule: store } };
+  for (const [index, plan] of plans.entries()) {
+    calls.beginCaller({ index, author: `party ${index}` });
+    first.execute(utf8(JSON.stringify({ plan })), state, context);
+  }
+  const run = (application: Application, key: string) => {
+    const call = findCallByKey(state, key) as WaitingCall;
+    const running = { isScheduled: true, stepsMax: call.steps, runningCall: toRunningCall(call) };
+    application.execute(utf8(call.payload), state, { ...context, ...running });
+  };
+  return { state, run };
+}
+
+const listKeys = (trial: UpgradeTrial) => trial.waitingCalls?.ending?.examples.map((each) => each.split(":")[0]);
+
+test.each([
+  ["pay", STEPS],
+  ["again", 2 * STEPS],
+])("The trial warns of a call of %s whose check does not fit into its steps", (name, steps) => {
+  const { state, run } = schedule([
+    ["tight", name, LONG, steps],
+    ["short", name, 3, STEPS],
+    ["roomy", name, LONG, 4 * steps],
+    ["lost anyway", name, 2 * LONG, SCHEDULE_LIMITS.stepsMin],
+  ]);
+  const trials = [{ node: "a", trial: tryCode(first, fixed, state) }];
+  expect(listTrialWarnings("it", trials)).toEqual([
+    expect.stringMatching(
+      `^it cannot run at least 1 of the waiting calls.*\n  tight: it runs out of its ${steps} steps.*higher steps.*\n.*$`,
+    ),
+  ]);
+  expect(describeUpgradeTrials("it", trials).join()).not.toContain("changes the input");
+  expect([...listTrialConcerns(trials, false)].some((each) => forbidsSigning(each, false))).toBe(false);
+
+  expect(() => run(fixed, "tight")).toThrow(`more than ${steps} steps`);
+  expect(() => run(first, "lost anyway")).toThrow("steps");
+  run(first, "tight");
+  for (const key of ["short", "roomy"]) run(fixed, key);
+});
+
+test("The code in force gets no warning", () => {
+  const { state } = schedule([["tight", "pay", LONG, STEPS]]);
+  expect(tryCode(first, first, state).waitingCalls).toEqual({ count: 1, checked: 1, refused: 0, examples: [] });
+});
+
+test("A call is tried at its time, and sees nothing of the calls that were tried before it", async () => {
+  const { state } = schedule([
+    ["a", "pay", 1, STEPS],
+    ["b", "pay", 1, STEPS],
+  ]);
+  const writing = await load('while (rows.has("seen")); rows.set("seen", 1);');
+  expect(listKeys(tryCode(first, writing, state))).toBeUndefined();
+  expect(listKeys(tryCode(first, await load(`while (time === ${DUE});`), state))).toEqual(["a", "b"]);
+});
+
+test("A call that fails for another reason is not said to lack steps", async () => {
+  const { state } = schedule([["tight", "pay", 1, STEPS]]);
+  expect(listKeys(tryCode(first, await load('fail("TOO_MANY_STEPS", "of a recipe");'), state))).toBeUndefined();
+});
+
+test("A call whose input changes is named once", async () => {
+  const { state } = schedule([["tight", "pay", LONG, STEPS]]);
+  const { ending } = tryCode(first, await load("", 1), state).waitingCalls ?? {};
+  expect(ending).toEqual({ count: 1, examples: [expect.stringContaining("its input changes")] });
+});
+
+test("A call without a fingerprint does not count as running with another input if it runs out of its steps", async () => {
+  const { state } = schedule(
+    [
+      ["a", "pay", 1, STEPS],
+      ["b", "pay", 2, STEPS],
+    ],
+    false,
+  );
+  expect(tryCode(first, await load("while (lines.length > 1);", 1), state).waitingCalls).toMatchObject({
+    changed: { count: 1, examples: [expect.stringMatching(/^a: pay: its input changes/)] },
+    ending: { count: 1, examples: [expect.stringMatching(/^b: it runs out/)] },
+  });
+});
+
+test("A new version runs the call on the migrated entries", async () => {
+  const { state } = schedule([["a", "pay", 1, STEPS]]);
+  const source = `const first = application("odd", { rows: collection() });
+export default application("odd", { rows: collection() })
+  .upgradeFrom(first, { rows: "migrated" }, { *migrate({ rows }) { rows.set("endless", 1); } })
+  .operation("pay", { "~standard": { ...any["~standard"], validate: ([line]) => ({ value: [{ ...line, fee: 0 }] }) } },
+    (_, { rows }) => { while (rows.has("endless")); });`;
+  const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state);
+  expect(trial.waitingCalls?.ending?.examples).toEqual([expect.stringMatching(/^a: it runs out/)]);
+});
+
+test("Among many calls, the trial runs only a few of each operation, which have the least steps for their length", () => {
+  const many = Array.from({ length: 40 }, (_, at): Plan => [`${at}`, "pay", at % 2 ? 3 : LONG + 9, 4 * STEPS]);
+  const tight = Array.from({ length: 7 }, (_, at): Plan => [`tight ${at}`, "pay", LONG + at, STEPS]);
+  const { state } = schedule([...many, ...tight, ["other", "other", LONG, STEPS]]);
+  const execute = vi.spyOn(fixed, "execute");
+  const keys = listKeys(tryCode(first, fixed, state));
+  expect(keys).toEqual(["tight 2", "tight 3", "tight 4", "tight 5", "tight 6", "other"]);
+  expect(execute).toHaveBeenCalledTimes(6);
+  execute.mockRestore();
+});
