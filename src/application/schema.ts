@@ -93,23 +93,29 @@ function formatIssue({ path = [], message }: Issue): string {
   return place === "" ? message : `${place}: ${message}`;
 }
 
-/** The `$comment` of a value that a function computes. Its JSON Schema names no type, as does that of any value. */
+/** The `$comment` of a stored value whose schema takes something that JSON lacks, so that it must convert that. */
 export const CONVERTED = "converted";
 
-function markConverted(part: {
-  zodSchema: { _zod: { def: { type: string } } };
-  jsonSchema: { $comment?: string };
-}): void {
-  if (part.zodSchema._zod.def.type === "transform") part.jsonSchema.$comment = CONVERTED;
+interface ZodPart {
+  readonly _zod: { readonly def: { readonly type: string; readonly out?: ZodPart } };
 }
 
-/** Converts a schema to JSON Schema; undefined if the library cannot. */
-export function toJsonSchema(schema: Schema, side: "input" | "output" = "input"): unknown {
+/** A stored value fits both sides of its schema. So the end of a Zod pipe can narrow the types of its start. */
+export function describeStoredPart(part: { zodSchema: ZodPart; jsonSchema: Record<string, unknown> }): void {
+  const { type, out } = part.zodSchema._zod.def;
+  const last = out?._zod.def.type;
+  if (type === "date" || type === "bigint") part.jsonSchema["$comment"] = CONVERTED;
+  else if (last === "string" || last === "number" || last === "boolean")
+    Object.assign(part.jsonSchema, { type: last, anyOf: undefined, oneOf: undefined });
+}
+
+/** Converts the input side of a schema to JSON Schema; undefined if the library cannot. */
+export function toJsonSchema(schema: Schema, override?: typeof describeStoredPart): unknown {
   try {
     // This option makes Zod emit "any" for a field that JSON Schema cannot express, so that the other fields are still
     // described.
-    const libraryOptions = { unrepresentable: "any", ...(side === "output" && { override: markConverted }) };
-    return schema["~standard"].jsonSchema?.[side]?.({ target: "draft-2020-12", libraryOptions });
+    const libraryOptions = { unrepresentable: "any", ...(override && { override }) };
+    return schema["~standard"].jsonSchema?.input?.({ target: "draft-2020-12", libraryOptions });
   } catch {
     return undefined; // for instance, for a schema that transforms
   }

@@ -1,6 +1,7 @@
 /**
  * Gives a table, after other code has come into force, the columns that a new copy would have. A column stays unless a
- * description of the collection's type lacks its field, so that only an outdated report fails.
+ * description of the converted collection lacks its field, so that only an outdated report fails. Without a conversion,
+ * the producers can go back and forth between two files.
  */
 import { utf8 } from "../../base/bytes.ts";
 import { sha256Hex } from "../../base/hash.ts";
@@ -58,8 +59,7 @@ export function listColumnReviews(tables: Iterable<CollectionTable>, forms: Stor
       for (const [of, type] of found) types.set(of, widenColumnType(types.get(of), type));
       const hasRows = types.has(0);
       // The types of a packed file name only the optional fields, so the entries must show the others.
-      const isKnown =
-        (isComplete && (isConverted || earlierSchema !== undefined)) || (hasRows && optional !== undefined);
+      const isKnown = (isComplete && isConverted) || (hasRows && optional !== undefined);
       const isRemoved = ({ of }: Column): boolean =>
         !types.has(of) &&
         (typeof of === "number"

@@ -21,7 +21,7 @@ import { openPostgres } from "../../src/follow/postgres.ts";
 import { readPostgresUrl } from "../../src/follow/postgresUrl.ts";
 import { openSqlite } from "../../src/follow/sqlite.ts";
 import { RowBatch, type TargetDatabase } from "../../src/follow/tables.ts";
-import { type Schema, toJsonSchema } from "../../src/application/schema.ts";
+import { describeStoredPart, type Schema, toJsonSchema } from "../../src/application/schema.ts";
 import { listSchemaFields } from "../../src/http/json/schemaFields.ts";
 import { POSTGRES, PostgresServer, WITHOUT_POSTGRES } from "../fixtures/postgres.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -173,7 +173,7 @@ const KINDS = {
   flag: { schema: z.boolean(), value: true, type: "boolean" },
   list: { schema: z.array(z.int()), value: [1], type: "jsonb" },
   converted: { schema: z.coerce.date().transform((date) => date.getTime()), value: 9, type: "numeric" },
-  either: { schema: z.union([z.int(), z.string()]).transform(String), value: "7", type: "text" },
+  either: { schema: z.union([z.int(), z.string()]).transform(String).pipe(z.string()), value: "7", type: "text" },
 } as const;
 
 /** A version of a collection. Each of its `rows` lists the fields that the entry has, if the version has them. */
@@ -294,7 +294,8 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     const tables = await target.openCollections();
     const keyNames = { lots: form.keyNames };
     const entries = [...listEntries(earlier).map(({ value: _, ...entry }) => entry), ...listEntries(form)];
-    const schemas = form.schema === "none" ? undefined : { lots: toJsonSchema(toSchema(form), "output") ?? {} };
+    const schemas =
+      form.schema === "none" ? undefined : { lots: toJsonSchema(toSchema(form), describeStoredPart) ?? {} };
     const described = listSchemaFields(schemas);
     await tables.begin();
     await tables.put(addDeclaredFields(groupByCollection(entries, keyNames), described, true));
@@ -569,7 +570,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
 
     test("A field that the schema gives several types is jsonb, whichever values come first", async () => {
       const schema = z.object({ ref: z.union([z.int(), z.string()]), note: z.string().transform(String) });
-      const forms = listSchemaFields({ items: toJsonSchema(schema, "output") });
+      const forms = listSchemaFields({ items: toJsonSchema(schema, describeStoredPart) });
       await copyDescribed("unions", forms, { ref: 1, note: "a" });
       await databases.query("unions", "CREATE VIEW report AS SELECT ref #>> '{}' AS ref, upper(note) FROM items");
       await copyDescribed("unions", { ...forms, convertedBy: { items: 2 } }, { ref: 2, note: "a" });
@@ -582,13 +583,33 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       ["anything", z.any().optional()],
       ["annotated", z.unknown().describe("as sent").nullable()],
     ])("A field that takes any value is jsonb in a new copy, and after a conversion: %s", async (name, extra) => {
-      const schema = z.object({ extra, note: z.unknown().transform(String).nullable() });
-      const forms = listSchemaFields({ items: toJsonSchema(schema, "output") });
+      const schema = z.object({ extra, note: z.unknown().transform(String).pipe(z.string()).nullable() });
+      const forms = listSchemaFields({ items: toJsonSchema(schema, describeStoredPart) });
       for (const items of [1, 2]) {
         await copyDescribed(name, { ...forms, convertedBy: { items } }, { extra: "a", note: "b" });
         const rows = await databases.query(name, "SELECT extra #>> '{}' AS extra, upper(note) FROM items");
         expect(rows).toEqual([{ extra: "a", upper: "B" }]);
       }
+    });
+
+    test("A schema that normalises its values gives the columns of its input", async () => {
+      const fields = { ref: z.union([z.int(), z.string()]).transform((ref) => ref), note: z.string().optional() };
+      const schema = z.object({ ...fields, refund: z.number().transform(Math.round).optional() });
+      const copied = schema.transform((each) => ({ ...each }));
+      const forms = listSchemaFields({ items: toJsonSchema(copied, describeStoredPart) });
+      await copyDescribed("normalised", forms, { ref: 1 });
+      const report = "SELECT ref #>> '{}' AS ref, refund + 1 AS next, upper(note) FROM items";
+      await databases.query("normalised", `CREATE VIEW report AS ${report}`);
+      await copyDescribed("normalised", forms, { ref: "A-1", refund: 2, note: "a" });
+      const rows = await databases.query("normalised", "SELECT * FROM report");
+      expect(rows).toEqual([{ ref: "A-1", next: "3", upper: "A" }]);
+    });
+
+    test("A column stays if the producers take back the file that has added its field", async () => {
+      await copyDescribed("returned", { fields: { items: { n: "number", fax: "string" } } }, { n: 1 });
+      await databases.query("returned", "CREATE VIEW report AS SELECT * FROM items");
+      await copyDescribed("returned", { fields: { items: { n: "number" } } }, { n: 2 });
+      expect(await databases.query("returned", "SELECT n, fax FROM report")).toEqual([{ n: "2", fax: null }]);
     });
 
     test("A field with several types is jsonb also if an upgrade adds it", async () => {

@@ -6,7 +6,7 @@ import type { Kept } from "../indexes.ts";
 import { listJobParts } from "../jobs/definition.ts";
 import { listEventSchemas, getEntrySchemas, getIndexDefinitions, listKeyNames, type Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
-import { toJsonSchema, type Schema } from "../schema.ts";
+import { describeStoredPart, toJsonSchema, type Schema } from "../schema.ts";
 import { listRemovedCollections } from "./changes.ts";
 import { VersionDefinition, type Query } from "./versionDefinition.ts";
 
@@ -79,7 +79,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
 function listValueSchemas(parts: Parts, removed: readonly string[]): ApplicationDescription["valueSchemas"] {
   const all = Object.keys(parts).flatMap((name) => {
     const schemas = removed.includes(name) ? undefined : getEntrySchemas(parts, name);
-    return schemas ? [[name, toJsonSchema(schemas.value, "output") ?? {}] as const] : [];
+    return schemas ? [[name, toJsonSchema(schemas.value, describeStoredPart) ?? {}] as const] : [];
   });
   return all.length > 0 ? Object.fromEntries(all) : undefined;
 }
