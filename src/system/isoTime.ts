@@ -10,6 +10,8 @@ export interface TimeSpan {
   readonly end: number;
   /** Whether the unit is a day, or the last of its day, hour or minute, as in 23:59:59. */
   readonly isLast: boolean;
+  /** Whether the unit is the last of a day in its zone, and not the whole day. */
+  readonly endsDay?: boolean;
 }
 
 const DATE = String.raw`(\d{4})(?:-(\d\d)-(\d\d)|(\d\d)(\d\d)(?=T))`;
@@ -36,8 +38,9 @@ export function parseIsoTime(text: string): TimeSpan | undefined {
   // The time 24:00 is the end of its day, and no unit of the next one.
   if (h === 24) return { at, from, end: at + 1, isLast: false };
   if (hour === undefined) return { at, from, end: at + UNIT_MS.d, isLast: true };
-  if (minute === undefined) return { at, from, end: at + UNIT_MS.h, isLast: h === 23 };
-  if (second === undefined) return { at, from, end: at + UNIT_MS.m, isLast: m === 59 };
+  if (minute === undefined) return { at, from, end: at + UNIT_MS.h, isLast: h === 23, endsDay: h === 23 };
+  if (second === undefined) return { at, from, end: at + UNIT_MS.m, isLast: m === 59, endsDay: h === 23 && m === 59 };
   const end = at + 10 ** Math.max(0, 3 - fraction.length);
-  return { at, from, end, isLast: end % UNIT_MS.m === 0 };
+  const isLast = end % UNIT_MS.m === 0;
+  return { at, from, end, isLast, endsDay: isLast && h === 23 && m === 59 };
 }

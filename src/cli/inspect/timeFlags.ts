@@ -47,18 +47,22 @@ export async function resolveTimeFlags(
     throw new Failure("refused", `--to ${flags.to}: the chain begins at ${formatUtcTime(await blocks.readTime(0))}`);
   if (newest.time + 1 < end)
     printError(`note: the blocks here end at ${formatUtcTime(newest.time)}, so more may follow before --to`);
-  const mayMeanSecond = end < until.end && until.at % UNIT_MS.m !== 0;
-  if (mayMeanSecond && (await findFirstBlockSince(until.end, blocks)).from > to + 1)
-    printError(`note: more blocks follow in the same second; for those, write --to ${formatUtcTime(until.end - 1)}`);
+  const mayMeanUnit = end < until.end && (until.isLast || until.at % UNIT_MS.m !== 0);
+  if (mayMeanUnit && (await findFirstBlockSince(until.end, blocks)).from > to + 1)
+    printError(`note: more blocks follow within ${flags.to}; for those, write --to ${formatUtcTime(until.end - 1)}`);
   return { from, to };
 }
 
 /**
- * A script that passes on the present time meets a 59th second by chance. So that second counts whole only if the period
- * begins with a full minute, or ends with a full hour in some time zone.
+ * A script that begins each period with the end of its last one meets a 59th second or minute by chance. So that counts
+ * whole only if the period begins on a boundary of the next larger unit, or has no beginning and ends with a local day.
  */
 function countsWhole(until: TimeSpan, since: TimeSpan | undefined): boolean {
-  return until.isLast && ((since?.at ?? 0) % UNIT_MS.m === 0 || until.end % (UNIT_MS.h / 4) === 0);
+  const unitMs = until.end - until.at;
+  if (!until.isLast || unitMs === UNIT_MS.d) return until.isLast;
+  if (since === undefined) return until.endsDay === true;
+  // Time zones differ by quarters of an hour.
+  return since.at % (unitMs < UNIT_MS.m ? UNIT_MS.m : UNIT_MS.h / 4) === 0 && !since.endsDay;
 }
 
 /** Returns undefined for a height, a transaction's place, or the name of a block. */
