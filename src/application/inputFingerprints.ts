@@ -161,7 +161,7 @@ interface Position {
 function follow({ start, level, isKey, isInRepeat }: Position, name: string, unknown: Set<string>): Position | boolean {
   if (!isKey && unknown.has(start)) return false;
   const field = level.fields[name] ?? level.repeats?.fields[name];
-  const inner = field ?? level.rest ?? level.further;
+  const inner = field ?? level.rest ?? level.further ?? level.repeats?.rest ?? level.repeats?.further;
   // A key may contain dots, but `*` stands for a whole one. In a repeat, another variant's field can hide a record.
   if (!inner && (!isKey || start.endsWith(".*"))) return isInRepeat;
   if (inner?.repeats && inner === level.further) isInRepeat = true;

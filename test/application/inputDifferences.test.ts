@@ -160,6 +160,23 @@ test.each([
   expect(findChange(toTree({}), taxed, { parts })).toBeUndefined();
 });
 
+test.each([
+  ["record", (node: z.ZodObject, tree: z.ZodType) => z.union([node, z.record(z.string(), tree)])],
+  ["catchall", (node: z.ZodObject, tree: z.ZodType) => node.catchall(tree)],
+])("A tree that recurs through a field and a %s can get a new field, but no default for an old one", (_, define) => {
+  const toTree = (shape: z.ZodRawShape): z.ZodType => {
+    const inner = z.lazy(() => tree);
+    const tree: z.ZodType = define(z.object({ cents: z.int(), ...shape, next: inner.optional() }), inner);
+    return tree;
+  };
+  const taxed = toTree({ tax: z.int().default(900) });
+  const wheels = { cents: 1 };
+  const below = taxed.safeParse({ wheels }).success ? { wheels } : { cents: 1, tax: 1, wheels };
+  const sent = { cents: 1, tax: 1, next: below };
+  expect(findChange(toTree({ tax: z.int().optional() }), taxed, sent)).toContain("would change");
+  expect(findChange(toTree({}), taxed, { cents: 1, next: { wheels, cents: 1 } })).toBeUndefined();
+});
+
 test("A record in a recursive catchall gets no further entry if two variants share a field's name", () => {
   const toTree = (fees: Record<string, number>): z.ZodType => {
     const next = z.lazy((): z.ZodType => part).optional();
