@@ -10,6 +10,7 @@ import { forbidsSigning } from "../../governance/safetyConcern.ts";
 import { runTrial, type UpgradeReport } from "../../node/trial/runTrial.ts";
 import { TrialState } from "../../node/trial/trialState.ts";
 import type { StoredChain } from "../../recovery/chainCopy.ts";
+import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
 import { loadPackedApplication } from "../../runtime/loading/loadApplication.ts";
 import { isPackedFile, type Packed, readPacked } from "../../runtime/loading/packedFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
@@ -80,13 +81,11 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
     listsAll,
   };
   try {
-    return runTrial(plan, {
-      genesis: toGenesis(genesis),
-      application,
-      loadInForce: () => unwrapOrFail(inForce),
-      makeCopy: () => copies[copies.push(new TrialState(chain.state, height)) - 1] as TrialState,
-      reportProgress,
-    });
+    const loadInForce = () => unwrapOrFail(inForce);
+    const makeCopy = () => copies[copies.push(new TrialState(chain.state, height)) - 1] as TrialState;
+    const setting = { genesis: toGenesis(genesis), application, loadInForce, makeCopy, reportProgress };
+    // The standard output belongs to the report.
+    return redirectConsole(printError, () => runTrial(plan, setting));
   } finally {
     erase();
     for (const copy of copies) copy.close();

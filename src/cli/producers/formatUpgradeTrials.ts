@@ -159,8 +159,7 @@ function describeBackgroundMigration({ switchMs, totalMs, counted, collections }
 }
 
 function describeAcceptedCalls(title: string, { count, checked, refused, ending, changed }: CheckedCalls): string {
-  const others = (ending?.count ?? 0) + (changed?.count ?? 0);
-  const differing = others > 0 ? `, with a warning for ${others}` : "";
+  const differing = (ending ?? changed) ? ", with warnings" : "";
   const unchecked = checked < count ? `, and ${count - checked} were not checked` : "";
   return `${title}: the code accepts ${checked - refused} of ${count}${differing}${unchecked}.`;
 }

@@ -97,11 +97,8 @@ function validateCalls(
       const finding = inputs[at] && findings.next().value;
       const refusal = findRefusal(call, comparison);
       const lackOfSteps = refusal === undefined && !finding?.ends && outOfSteps?.get(call.key);
-      if (lackOfSteps) {
-        // Only its line gives the remedy, so other findings must not displace it.
-        ending.add(`${call.key}: ${lackOfSteps}`, true);
-        continue;
-      }
+      // Only its line gives the remedy, so other findings must not displace it. The call may still run when it is due.
+      if (lackOfSteps) ending.add(`${call.key}: ${lackOfSteps}`, true);
       const message = (refusal ?? (finding && `${inputs[at]?.name}: ${finding.text}`))?.slice(0, MESSAGE_CHARACTERS);
       if (message === undefined) continue;
       if (refusal === undefined) {

@@ -2,12 +2,12 @@
  * Finds waiting calls that run out of their steps under proposed code, but not under the code in force. Other code pays for
  * the check of a call's fingerprint, whose steps grow with the input.
  */
-import { isDeepStrictEqual } from "node:util";
 import type { Application } from "../../../chain/execution/application.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
-import { findCallByKey, type WaitingCall } from "../../../chain/execution/schedule.ts";
+import type { WaitingCall } from "../../../chain/execution/schedule.ts";
 import type { TrialStep } from "../../api/upgrade.ts";
+import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
 import { createStepLimitError } from "../../runtime/isolation/runtimeErrors.ts";
 import { EXAMPLES_MAX } from "./misfits.ts";
 import type { TrialChain } from "./trialChain.ts";
@@ -32,8 +32,7 @@ export function findCallsOutOfSteps(
   let earlier: TrialChain | undefined;
   for (const [done, call] of sample.entries()) {
     onProgress({ phase: "calls", done, total: sample.length });
-    // The blocks of the migration may have run or replaced the call.
-    if (!isDeepStrictEqual(findCallByKey(chain.copy.state, call.key), call) || !runsOutOfSteps(chain, call)) continue;
+    if (!runsOutOfSteps(chain, call)) continue;
     const inForce = loadInForce();
     if (inForce && (inForce.usedSteps === undefined || !runsOutOfSteps((earlier ??= continueWith(inForce)), call)))
       found.set(call.key, describeLackOfSteps(call));
@@ -57,7 +56,12 @@ function listTightestCalls(calls: Iterable<WaitingCall>): WaitingCall[] {
 
 function runsOutOfSteps(chain: TrialChain, call: WaitingCall): boolean {
   const { code, message } = createStepLimitError(call.steps);
-  return decodeFailure(chain.dryRunCall(call))?.message === `${code}: ${message}`;
+  // The lines of a handler would read as if the call had happened.
+  const receipt = redirectConsole(
+    () => undefined,
+    () => chain.dryRunCall(call),
+  );
+  return decodeFailure(receipt)?.message === `${code}: ${message}`;
 }
 
 function describeLackOfSteps({ steps }: WaitingCall): string {

@@ -10,7 +10,7 @@ import {
   type BlockExecutionContext,
   type ExecutionEnvironment,
 } from "../../../chain/execution/execution.ts";
-import { encodeCallTransaction, type WaitingCall } from "../../../chain/execution/schedule.ts";
+import { encodeCallTransaction, findCallByKey, type WaitingCall } from "../../../chain/execution/schedule.ts";
 import { type BlockUndo, NO_STATE_HASH, State } from "../../../chain/state/state.ts";
 import type { TrialState } from "./trialState.ts";
 
@@ -76,8 +76,12 @@ export class TrialChain {
       { ...this.#setting, state, duplicates: new DuplicateWindow(0) },
       { height, time, parentTime: time - 1, view: 0, sets, setsBefore: sets },
     );
-    dequeueCall(state, call, { height, time, index: 0 });
-    consumeCapacity(state, call, time);
+    // The blocks of a migration run the overdue calls, which may have ended this one, or scheduled its next run.
+    const waiting = findCallByKey(state, call.key);
+    if (waiting !== undefined) {
+      dequeueCall(state, waiting, { height, time, index: 0 });
+      consumeCapacity(state, waiting, time);
+    }
     state.commitTransaction();
     const transaction = { payload: utf8(call.payload), nonce: call.nonce, expiresAt: SCHEDULED_EXPIRY };
     const id = computeTransactionId(encodeCallTransaction(call));

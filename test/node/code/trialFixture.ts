@@ -48,7 +48,7 @@ export function tryCode(
   inForce: Application,
   application: Application,
   source: StateView | { readonly time: number; readonly state: object },
-  options: Partial<Pick<TrialPlan, "hasRun" | "listsAll" | "packed">> = {},
+  options: Partial<Pick<TrialPlan, "hasRun" | "listsAll" | "packed" | "time">> = {},
 ): UpgradeTrial {
   const opened = "time" in source ? vi.spyOn(inForce as DefinedApplication<{}, {}, {}>, "openState") : undefined;
   if ("time" in source) (Object.values(source.state)[0] as Collection<unknown>).has("");

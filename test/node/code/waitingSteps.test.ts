@@ -9,6 +9,7 @@ import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
 import { describeUpgradeTrials, listTrialWarnings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
 import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
 import { listTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
+import { createConsolePrinter } from "../../../src/runtime/isolation/consolePrinter.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { BLOCK, packSource } from "../../runtime/isolation/guests.ts";
 import { foundState, LIMITS, tryCode } from "./trialFixture.ts";
@@ -25,9 +26,10 @@ const schema = { "~standard": { version: 1, vendor: "none", validate: (lines) =>
 const run = (lines, { rows }, { time }) => { ${body} };
 export default application("odd", { rows: collection() })
   .operation("pay", schema, run).operation("other", schema, run).operation("again", schema, repeating(1000), run)
+  .operation("fill", any, (count, { rows }) => { while (count--) rows.set("row " + count, count); })
   .operation("plan", any, ([key, name, length, steps], _, { schedule }) =>
     schedule(key, ${DUE}, name, Array.from({ length }, (_, cents) => ({ cents })), { steps }));`;
-  return loadIsolatedApplication(await packSource(source));
+  return loadIsolatedApplication(await packSource(source), { print: createConsolePrinter("odd") });
 }
 
 const [first, fixed] = [await load(""), await load("/* a fix */")];
@@ -99,13 +101,35 @@ test("A call that fails for another reason is not said to lack steps", async () 
   expect(listKeys(tryCode(first, await load('fail("TOO_MANY_STEPS", "of a recipe");'), state))).toBeUndefined();
 });
 
+test("A dry run prints nothing, because its lines would read as if the call had happened", async () => {
+  const { state, run } = schedule([["a", "pay", 1, STEPS]]);
+  const [printing, log] = [await load('console.log("paid");'), vi.spyOn(console, "log").mockReturnValue()];
+  tryCode(first, printing, state);
+  expect(log).not.toHaveBeenCalled();
+  run(printing, "a");
+  expect(log.mock.calls).toEqual([["odd: paid"]]);
+  log.mockRestore();
+});
+
+test("An overdue call is tried, although the blocks of a background migration have run it", async () => {
+  const { state } = schedule([["a", "again", 1, STEPS]]);
+  first.execute(utf8('{"fill":800}'), state, { ...BLOCK, version: 1 });
+  const source = `import { repeating } from "cairn-ledger/application";
+export default application("odd", { rows: collection() })
+  .upgradeFrom(application("odd", { rows: collection() }), { rows: (row) => row + 1 })
+  .operation("again", { "~standard": { ...any["~standard"], validate: ([line]) => ({ value: [{ ...line, fee: 0 }] }) } },
+    repeating(1000), () => { for (;;); });`;
+  const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state, { time: DUE + 1 });
+  expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, ["a"]]);
+});
+
 test("A call whose input changes is named once", async () => {
   const { state } = schedule([["tight", "pay", LONG, STEPS]]);
   const { ending } = tryCode(first, await load("", 1), state).waitingCalls ?? {};
   expect(ending).toEqual({ count: 1, examples: [expect.stringContaining("its input changes")] });
 });
 
-test("A call without a fingerprint does not count as running with another input if it runs out of its steps", async () => {
+test("The lack of steps does not hide that a call without a fingerprint would get another input", async () => {
   const { state } = schedule(
     [
       ["a", "pay", 1, STEPS],
@@ -114,7 +138,7 @@ test("A call without a fingerprint does not count as running with another input 
     false,
   );
   expect(tryCode(first, await load("while (lines.length > 1);", 1), state).waitingCalls).toMatchObject({
-    changed: { count: 1, examples: [expect.stringMatching(/^a: pay: its input changes/)] },
+    changed: { count: 2 },
     ending: { count: 1, examples: [expect.stringMatching(/^b: it runs out/)] },
   });
 });
