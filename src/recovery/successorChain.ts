@@ -257,8 +257,10 @@ function collectOldChainOutcomes(
     const inheritedFrom = continues === undefined ? 0 : inheritOutcomes(collector, dir, continues);
     const from = inheritedFrom === undefined ? ownFrom || since : Math.max(ownFrom, inheritedFrom);
     const omittedExpiry = from === 0 ? 0 : Math.min(from - 1, last.block.header.time) + lifetimeMs;
+    // Readers add the new chain's limit to this time, and that may be lower than the omitted transactions' lifetime.
+    const loweredByMs = lifetimeMs - getLimitsInForce(last.setsAfter.current, genesis).expiryAheadMs;
     return {
-      table: collector.encode(from),
+      table: collector.encode(from && from + loweredByMs),
       unsignedExpiry: Math.max(unsignedExpiry, omittedExpiry),
       hasAllUnexpired: omittedExpiry < nowMs,
     };

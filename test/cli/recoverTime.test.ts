@@ -195,6 +195,27 @@ test("After --reset-time, a transaction of a pruned block is never said to be ab
   expect(chains?.absentFrom).toBeGreaterThan(time + YEAR_MS + LIFETIME_MS);
 });
 
+test("A pruned transaction is never said to be absent, although the chain has lowered its limit since", async () => {
+  const [old] = await makeOldChain("lowered", { time: Date.now(), blockIntervalMs: 1, blocks: 3 });
+  vi.useFakeTimers({ toFake: ["Date"], shouldAdvanceTime: true, now: Date.now() + YEAR_MS });
+  onTestFinished(() => void vi.useRealTimers());
+  const node = await start("lowered/node0");
+  const { config } = readDirectory("lowered/node0");
+  const http = await startHttp(node.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
+  const lower = ["producers", "propose", "lowered/node0", "--limit", "expiryAheadMs=40000", "--yes"];
+  expect(await cairn(...lower)).toMatchObject({ status: 0 });
+  await http.close();
+  await node.stop();
+  vi.useRealTimers();
+  deleteBlocks(join(root, "lowered/node0"), 2);
+  expect(await recover("lowered", "--reset-time", "--confirm")).toMatchObject({ status: 0 });
+  const out = join(root, "lowered/out");
+  const genesis = toGenesis(readGenesisFile(join(out, "genesis.json")).value);
+  const chains = PredecessorChains.open(out, genesis, (why) => expect.fail(why));
+  expect([genesis.limits.expiryAheadMs, chains?.find(computeTransactionId(old!))]).toEqual([40_000, undefined]);
+  expect(chains?.absentFrom).toBeGreaterThan(attachTransactionId(old!).expiresAt);
+});
+
 test("A later recovery from a pruned node keeps the transactions from before a reset of the time", async () => {
   const [old] = await makeOldChain("twice", { time: Date.now() + YEAR_MS, blockIntervalMs: 1 });
   expect(await recover("twice", "--reset-time", "--confirm")).toMatchObject({ status: 0 });
@@ -214,7 +235,12 @@ test("A later recovery from a pruned node keeps the transactions from before a r
   deleteBlocks(join(root, "second/node0"), 2);
 
   vi.useRealTimers();
-  expect(await recover("second", "--reset-time", "--confirm")).toMatchObject({ status: 0 });
+  const [state, aside] = [join(root, "second/node0/genesis.state"), join(root, "second/aside")];
+  fs.renameSync(state, aside);
+  expect((await recover("second", "--reset-time")).err).toContain("Copy genesis.state from another node");
+  fs.renameSync(aside, state);
+  const recovered = await recover("second", "--reset-time", "--confirm");
+  expect(recovered).toMatchObject({ status: 0, err: expect.not.stringContaining("Copy genesis.state") });
   const out = join(root, "second/out");
   const genesis = toGenesis(readGenesisFile(join(out, "genesis.json")).value);
   const chains = PredecessorChains.open(out, genesis, (why) => expect.fail(why));

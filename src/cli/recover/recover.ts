@@ -14,6 +14,7 @@ import {
 } from "../../directory/nodeDirectory.ts";
 import { hasTwoHistories, readTwoHistories } from "../../directory/twoHistoriesFile.ts";
 import { findNodeApplication } from "../../directory/findApplication.ts";
+import { toGenesis } from "../../directory/genesisFile.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { findAddressFault } from "../../directory/publicAddress.ts";
 import { describeFaultTolerance } from "../../governance/faultTolerance.ts";
@@ -37,6 +38,7 @@ import {
   withStoppedNode,
 } from "../../recovery/recoverySafetyChecks.ts";
 import { CHAIN_AHEAD_MAX_MS } from "../../node/health/health.ts";
+import { PredecessorChains } from "../../node/reads/predecessorTransactions.ts";
 import { getDocumentsDir } from "../../storage/documents/folder.ts";
 import { formatNameOrKey, formatUtcTime, toPrintable } from "../../system/displayText.ts";
 import { withProgress } from "../backup/progressLine.ts";
@@ -121,6 +123,12 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
       `warning: a private document that was erased after block ${height}, ${formatUtcTime(time)}, is not erased on the ` +
         'new chain, and can be read again. Erase it again (docs/reference/backups.md, "Documents after a recovery")',
     );
+  PredecessorChains.open(dir, toGenesis(genesis), (why) =>
+    printError(
+      `warning: the new chain will not know the transactions from before the last recovery, and can call them invalid or ` +
+        `execute them again: ${why}. Copy ${FIRST_STATE_FILE} from another node's directory first`,
+    ),
+  );
   const lapsedBefore = findEarlyLapse(last.time, nowMs);
   if (lapsedBefore !== undefined && application.describe?.(last.versions.application).hasIdempotencyKeys)
     printError(
@@ -152,7 +160,8 @@ async function recoverFromNode(node: NodeDirectory, flags: Flags["recover"]): Pr
   if (resetsTime && !made.hasAllUnexpired)
     printError(
       `warning: ${FIRST_STATE_FILE} lacks some transactions that have not expired, because ${dir} has pruned them or they ` +
-        "are too many. If one of them is unsigned and is submitted again, the new chain can execute it",
+        "are too many. The new chain can execute a repetition of one that is unsigned, or has its caller's own " +
+        "nonce and no idempotency key",
     );
   if (json) {
     printJson({ out, chainId, time: begins, continues, lost, producers });
