@@ -10,7 +10,7 @@ export interface TimeSpan {
   readonly end: number;
   /** Whether the unit is a day, or the last of its day, hour or minute, as in 23:59:59. */
   readonly isLast: boolean;
-  /** Whether the unit is the last of a day in its zone, and not the whole day. */
+  /** Whether the unit is the last minute of a day in its zone, or the end of that. */
   readonly endsDay?: boolean;
 }
 
@@ -38,7 +38,7 @@ export function parseIsoTime(text: string): TimeSpan | undefined {
   // The time 24:00 is the end of its day, and no unit of the next one.
   if (h === 24) return { at, from, end: at + 1, isLast: false };
   if (hour === undefined) return { at, from, end: at + UNIT_MS.d, isLast: true };
-  if (minute === undefined) return { at, from, end: at + UNIT_MS.h, isLast: h === 23, endsDay: h === 23 };
+  if (minute === undefined) return { at, from, end: at + UNIT_MS.h, isLast: h === 23 };
   if (second === undefined) return { at, from, end: at + UNIT_MS.m, isLast: m === 59, endsDay: h === 23 && m === 59 };
   const end = at + 10 ** Math.max(0, 3 - fraction.length);
   const isLast = end % UNIT_MS.m === 0;

@@ -54,15 +54,16 @@ export async function resolveTimeFlags(
 }
 
 /**
- * A script that begins each period with the end of its last one meets a 59th second or minute by chance. So that counts
- * whole only if the period begins on a boundary of the next larger unit, or has no beginning and ends with a local day.
+ * A script that begins each period with the end of its last one can meet 23:59 or 23:59:59 too. Its period then begins
+ * with an odd minute, or with a 59th second.
  */
-function countsWhole(until: TimeSpan, since: TimeSpan | undefined): boolean {
-  const unitMs = until.end - until.at;
-  if (!until.isLast || unitMs === UNIT_MS.d) return until.isLast;
-  if (since === undefined) return until.endsDay === true;
+function countsWhole({ at, end, endsDay }: TimeSpan, since: TimeSpan | undefined): boolean {
+  if (end - at === UNIT_MS.d) return true;
+  const begin = since?.at ?? 0;
   // Time zones differ by quarters of an hour.
-  return since.at % (unitMs < UNIT_MS.m ? UNIT_MS.m : UNIT_MS.h / 4) === 0 && !since.endsDay;
+  return (
+    endsDay === true && (end - at === UNIT_MS.m ? begin % (UNIT_MS.h / 4) === 0 : begin % UNIT_MS.m < 59 * UNIT_MS.s)
+  );
 }
 
 /** Returns undefined for a height, a transaction's place, or the name of a block. */
