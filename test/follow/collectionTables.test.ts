@@ -581,8 +581,9 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
     test.each([
       ["unknown", z.unknown()],
       ["anything", z.any().optional()],
+      ["dated", z.union([z.literal("a"), z.coerce.date().transform((date) => date.getTime())])],
       ["annotated", z.unknown().describe("as sent").nullable()],
-    ])("A field that takes any value is jsonb in a new copy, and after a conversion: %s", async (name, extra) => {
+    ])("A field that takes several types is jsonb in a new copy, and after a conversion: %s", async (name, extra) => {
       const schema = z.object({ extra, note: z.unknown().transform(String).pipe(z.string()).nullable() });
       const forms = listSchemaFields({ items: toJsonSchema(schema, describeStoredPart) });
       for (const items of [1, 2]) {

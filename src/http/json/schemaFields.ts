@@ -52,10 +52,8 @@ function listFields(root: unknown): { fields: Record<string, string>; mixed: str
     ({ type = "object", properties, additionalProperties, patternProperties }) =>
       type === "object" && (!isObject(properties) || Boolean(additionalProperties) || Boolean(patternProperties)),
   );
-  // A variant that converts its input does not count. Any other without a type takes values of all types.
-  const mixed = [...types].flatMap(([name, all]) =>
-    all.has(undefined) || [...all].filter((type) => type !== CONVERTED).length > 1 ? name : [],
-  );
+  // A variant without a type takes values of all types.
+  const mixed = [...types].flatMap(([name, all]) => (all.has(undefined) || all.size > 1 ? name : []));
   return { fields: Object.fromEntries(Array.from(types, ([name, all]) => [name, toFieldType(all)])), mixed, isOpen };
 }
 
