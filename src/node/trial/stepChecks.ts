@@ -4,7 +4,6 @@
  */
 import type { Application } from "../../../chain/execution/application.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
-import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
 import type { WaitingCall } from "../../../chain/execution/schedule.ts";
 import type { TrialStep } from "../../api/upgrade.ts";
 import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
@@ -57,11 +56,11 @@ function listTightestCalls(calls: Iterable<WaitingCall>): WaitingCall[] {
 function runsOutOfSteps(chain: TrialChain, call: WaitingCall): boolean {
   const { code, message } = createStepLimitError(call.steps);
   // The lines of a handler would read as if the call had happened.
-  const receipt = redirectConsole(
+  const failure = redirectConsole(
     () => undefined,
     () => chain.dryRunCall(call),
   );
-  return decodeFailure(receipt)?.message === `${code}: ${message}`;
+  return failure?.message === `${code}: ${message}`;
 }
 
 function describeLackOfSteps({ steps }: WaitingCall): string {

@@ -1,5 +1,7 @@
 /** Executes the blocks of an upgrade trial: the upgrade block, then one block per scheduled call. */
-import { utf8 } from "../../../base/bytes.ts";
+import { isDeepStrictEqual } from "node:util";
+import { toHex, utf8 } from "../../../base/bytes.ts";
+import { listElements } from "../../../chain/block/byteList.ts";
 import { readDueTimeFromNonce, SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { dequeueCall } from "../../../chain/execution/calls/roundRobinQueues.ts";
@@ -10,6 +12,7 @@ import {
   type BlockExecutionContext,
   type ExecutionEnvironment,
 } from "../../../chain/execution/execution.ts";
+import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failureReceipt.ts";
 import { encodeCallTransaction, findCallByKey, type WaitingCall } from "../../../chain/execution/schedule.ts";
 import { type BlockUndo, NO_STATE_HASH, State } from "../../../chain/state/state.ts";
 import type { TrialState } from "./trialState.ts";
@@ -27,6 +30,8 @@ export class TrialChain {
   readonly #setting: Omit<ExecutionEnvironment, "duplicates">;
   #next: NextBlockContext;
   #idleBlocks = 0;
+  /** The failures of the scheduled calls that the blocks have run, by the ids of their transactions. */
+  readonly #failures = new Map<string, TransactionFailure>();
   /** The exception thrown during the last scheduled call, even if a retry with fewer entries then succeeded. */
   thrown: unknown;
 
@@ -61,14 +66,22 @@ export class TrialChain {
     const block = this.#beginBlock();
     this.thrown = undefined;
     const call = block.findNextCall();
-    if (call !== undefined) block.apply(call.bytes, computeTransactionId(call.bytes), 0);
-    this.copy.onBlock(this.#next.height - 1, block.finish(NO_STATE_HASH).undo);
+    const id = call && computeTransactionId(call.bytes);
+    if (call && id) block.apply(call.bytes, id, 0);
+    const { undo, receipts } = block.finish(NO_STATE_HASH);
+    this.copy.onBlock(this.#next.height - 1, undo);
+    const [receipt] = listElements(receipts);
+    const failure = receipt && decodeFailure(receipt);
+    if (id && failure) this.#failures.set(toHex(id), failure);
     this.#idleBlocks = block.count === 0 ? this.#idleBlocks + 1 : 0;
     if (this.#idleBlocks > IDLE_BLOCKS_MAX) throw new Error("no block runs the next piece of the migration");
   }
 
-  /** Executes a waiting call at its time, as if no other came before it, and discards its changes. @returns its receipt */
-  dryRunCall(call: WaitingCall): Uint8Array {
+  /** Executes a waiting call at its time, as if no other came before it, and discards its changes. @returns its failure */
+  dryRunCall(call: WaitingCall): TransactionFailure | undefined {
+    const id = computeTransactionId(encodeCallTransaction(call));
+    // The blocks of a migration run the overdue calls, and a second run would meet the changes of the first.
+    if (!isDeepStrictEqual(findCallByKey(this.copy.state, call.key), call)) return this.#failures.get(toHex(id));
     const { height, sets } = this.#next;
     const time = Math.max(this.#next.time, readDueTimeFromNonce(call.nonce));
     const state = new State(this.copy.state, height - 1);
@@ -76,16 +89,11 @@ export class TrialChain {
       { ...this.#setting, state, duplicates: new DuplicateWindow(0) },
       { height, time, parentTime: time - 1, view: 0, sets, setsBefore: sets },
     );
-    // The blocks of a migration run the overdue calls, which may have ended this one, or scheduled its next run.
-    const waiting = findCallByKey(state, call.key);
-    if (waiting !== undefined) {
-      dequeueCall(state, waiting, { height, time, index: 0 });
-      consumeCapacity(state, waiting, time);
-    }
+    dequeueCall(state, call, { height, time, index: 0 });
+    consumeCapacity(state, call, time);
     state.commitTransaction();
     const transaction = { payload: utf8(call.payload), nonce: call.nonce, expiresAt: SCHEDULED_EXPIRY };
-    const id = computeTransactionId(encodeCallTransaction(call));
-    return block.executeDryRun(transaction, id, { ...call, tier: "priority", readyAt: time });
+    return decodeFailure(block.executeDryRun(transaction, id, { ...call, tier: "priority", readyAt: time }));
   }
 
   #beginBlock(): BlockExecution {

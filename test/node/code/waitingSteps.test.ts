@@ -111,16 +111,18 @@ test("A dry run prints nothing, because its lines would read as if the call had 
   log.mockRestore();
 });
 
-test("An overdue call is tried, although the blocks of a background migration have run it", async () => {
+test.each([
+  ["runs out of its steps", "for (;;);", ["a"]],
+  ["would do so only if it ran again", 'while (rows.has("seen")); rows.set("seen", 1);', undefined],
+])("The blocks of a background migration run an overdue call that %s", async (_, body, keys) => {
   const { state } = schedule([["a", "again", 1, STEPS]]);
   first.execute(utf8('{"fill":800}'), state, { ...BLOCK, version: 1 });
   const source = `import { repeating } from "cairn-ledger/application";
-export default application("odd", { rows: collection() })
-  .upgradeFrom(application("odd", { rows: collection() }), { rows: (row) => row + 1 })
-  .operation("again", { "~standard": { ...any["~standard"], validate: ([line]) => ({ value: [{ ...line, fee: 0 }] }) } },
-    repeating(1000), () => { for (;;); });`;
+const schema = { "~standard": { ...any["~standard"], validate: ([line]) => ({ value: [{ ...line, fee: 0 }] }) } };
+const define = () => application("odd", { rows: collection() }).operation("again", schema, repeating(1000), (_, { rows }) => { ${body} });
+export default define().upgradeFrom(define(), { rows: (row) => row + 1 });`;
   const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state, { time: DUE + 1 });
-  expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, ["a"]]);
+  expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, keys]);
 });
 
 test("A call whose input changes is named once", async () => {
