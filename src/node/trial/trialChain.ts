@@ -1,5 +1,4 @@
 /** Executes the blocks of an upgrade trial: the upgrade block, then one block per scheduled call. */
-import { isDeepStrictEqual } from "node:util";
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import { listElements } from "../../../chain/block/byteList.ts";
 import { readDueTimeFromNonce, SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
@@ -78,10 +77,11 @@ export class TrialChain {
   }
 
   /** Executes a waiting call at its time, as if no other came before it, and discards its changes. @returns its failure */
-  dryRunCall(call: WaitingCall): TransactionFailure | undefined {
-    const id = computeTransactionId(encodeCallTransaction(call));
-    // The blocks of a migration run the overdue calls, and a second run would meet the changes of the first.
-    if (!isDeepStrictEqual(findCallByKey(this.copy.state, call.key), call)) return this.#failures.get(toHex(id));
+  dryRunCall(stored: WaitingCall): TransactionFailure | undefined {
+    // The blocks of a migration run the overdue calls. Then the next run counts, or else the one that has been.
+    const call = findCallByKey(this.copy.state, stored.key);
+    const id = computeTransactionId(encodeCallTransaction(call ?? stored));
+    if (call === undefined) return this.#failures.get(toHex(id));
     const { height, sets } = this.#next;
     const time = Math.max(this.#next.time, readDueTimeFromNonce(call.nonce));
     const state = new State(this.copy.state, height - 1);

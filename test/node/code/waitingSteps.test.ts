@@ -111,16 +111,18 @@ test("A dry run prints nothing, because its lines would read as if the call had 
   log.mockRestore();
 });
 
+const ONCE = 'while (rows.has("seen")); rows.set("seen", 1);';
 test.each([
-  ["runs out of its steps", "for (;;);", ["a"]],
-  ["would do so only if it ran again", 'while (rows.has("seen")); rows.set("seen", 1);', undefined],
-])("The blocks of a background migration run an overdue call that %s", async (_, body, keys) => {
-  const { state } = schedule([["a", "again", 1, STEPS]]);
+  ["runs out of its steps", "pay", "for (;;);", "", ["a"]],
+  ["would do so only if it ran again", "pay", ONCE, ONCE, undefined],
+  ["repeats, and will do so in the new version", "again", "", "for (;;);", ["a"]],
+])("The blocks of a background migration run an overdue call that %s", async (_, name, before, after, keys) => {
+  const { state } = schedule([["a", name, 1, STEPS]]);
   first.execute(utf8('{"fill":800}'), state, { ...BLOCK, version: 1 });
   const source = `import { repeating } from "cairn-ledger/application";
 const schema = { "~standard": { ...any["~standard"], validate: ([line]) => ({ value: [{ ...line, fee: 0 }] }) } };
-const define = () => application("odd", { rows: collection() }).operation("again", schema, repeating(1000), (_, { rows }) => { ${body} });
-export default define().upgradeFrom(define(), { rows: (row) => row + 1 });`;
+const define = (run) => application("odd", { rows: collection() }).operation("pay", schema, run).operation("again", schema, repeating(3_600_000), run);
+export default define((_, { rows }) => { ${after} }).upgradeFrom(define((_, { rows }) => { ${before} }), { rows: (row) => row + 1 });`;
   const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state, { time: DUE + 1 });
   expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, keys]);
 });
