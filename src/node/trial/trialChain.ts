@@ -78,8 +78,10 @@ export class TrialChain {
 
   /** Executes a waiting call at its time, as if no other came before it, and discards its changes. @returns its failure */
   dryRunCall(stored: WaitingCall): TransactionFailure | undefined {
-    // The blocks of a migration run the overdue calls. Then the next run counts, or else the one that has been.
-    const call = findCallByKey(this.copy.state, stored.key);
+    // The blocks of a migration run the overdue calls. Then the next run with the same input counts, whatever its
+    // fingerprint, or else the one that has been.
+    const next = findCallByKey(this.copy.state, stored.key);
+    const call = next?.payload.trimEnd() === stored.payload.trimEnd() ? next : undefined;
     const id = computeTransactionId(encodeCallTransaction(call ?? stored));
     if (call === undefined) return this.#failures.get(toHex(id));
     const { height, sets } = this.#next;

@@ -112,9 +112,11 @@ test("A dry run prints nothing, because its lines would read as if the call had 
 });
 
 const ONCE = 'while (rows.has("seen")); rows.set("seen", 1);';
+const NEXT = `while (_[0].cents); schedule("a", ${2 * DUE}, "pay", [{ cents: 1 }], { steps: ${STEPS} });`;
 test.each([
   ["runs out of its steps", "pay", "for (;;);", "", ["a"]],
   ["would do so only if it ran again", "pay", ONCE, ONCE, undefined],
+  ["gives its key to a call with another input", "pay", NEXT, NEXT, undefined],
   ["repeats, and will do so in the new version", "again", "", "for (;;);", ["a"]],
 ])("The blocks of a background migration run an overdue call that %s", async (_, name, before, after, keys) => {
   const { state } = schedule([["a", name, 1, STEPS]]);
@@ -122,7 +124,7 @@ test.each([
   const source = `import { repeating } from "cairn-ledger/application";
 const schema = { "~standard": { ...any["~standard"], validate: ([line]) => ({ value: [{ ...line, fee: 0 }] }) } };
 const define = (run) => application("odd", { rows: collection() }).operation("pay", schema, run).operation("again", schema, repeating(3_600_000), run);
-export default define((_, { rows }) => { ${after} }).upgradeFrom(define((_, { rows }) => { ${before} }), { rows: (row) => row + 1 });`;
+export default define((_, { rows }, { schedule }) => { ${after} }).upgradeFrom(define((_, { rows }, { schedule }) => { ${before} }), { rows: (row) => row + 1 });`;
   const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state, { time: DUE + 1 });
   expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, keys]);
 });
