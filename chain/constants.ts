@@ -53,9 +53,12 @@ export const PRODUCERS_MAX = 200;
 /** Longest encoded proposal in base64url. A proposal of 200 producers with the longest names and addresses fits. */
 export const PROPOSAL_MAX_CHARACTERS = 100_000;
 
+/** The longest lifetime of a transaction if the genesis names none, ms. */
+export const DEFAULT_EXPIRY_AHEAD_MS = 60_000;
+
 /** Values for limits that a genesis file leaves out. */
 export const GENESIS_DEFAULTS = {
-  expiryAheadMs: 60_000,
+  expiryAheadMs: DEFAULT_EXPIRY_AHEAD_MS,
   duplicateWindowCount: 8_000_000,
   clockToleranceMs: 1_000,
   /** Default limit of state accesses per transaction. The built-in key-value application needs at most 2,000. */
