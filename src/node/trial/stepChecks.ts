@@ -30,11 +30,17 @@ export function findCallsOutOfSteps(
   const sample = application.usedSteps === undefined ? [] : listTightestCalls(calls);
   let earlier: TrialChain | undefined;
   for (const [done, call] of sample.entries()) {
-    onProgress({ phase: "calls", done, total: sample.length });
+    const reportProgress = (): void => onProgress({ phase: "calls", done, total: sample.length });
+    reportProgress();
     if (!runsOutOfSteps(chain, call)) continue;
     const inForce = loadInForce();
-    if (inForce && (inForce.usedSteps === undefined || !runsOutOfSteps((earlier ??= continueWith(inForce)), call)))
-      found.set(call.key, describeLackOfSteps(call));
+    if (inForce === undefined) continue;
+    if (inForce.usedSteps !== undefined && earlier === undefined) {
+      // The blocks of a migration have run overdue calls, whose effects must not count against the proposed code.
+      const opened = (earlier = continueWith(inForce));
+      runQuietly(() => opened.catchUpWith(chain, reportProgress));
+    }
+    if (earlier === undefined || !runsOutOfSteps(earlier, call)) found.set(call.key, describeLackOfSteps(call));
   }
   return found;
 }
@@ -55,13 +61,11 @@ function listTightestCalls(calls: Iterable<WaitingCall>): WaitingCall[] {
 
 function runsOutOfSteps(chain: TrialChain, call: WaitingCall): boolean {
   const { code, message } = createStepLimitError(call.steps);
-  // The lines of a handler would read as if the call had happened.
-  const failure = redirectConsole(
-    () => undefined,
-    () => chain.dryRunCall(call),
-  );
-  return failure?.message === `${code}: ${message}`;
+  return runQuietly(() => chain.dryRunCall(call))?.message === `${code}: ${message}`;
 }
+
+/** Drops the lines that handlers print, which would read as if the calls had happened. */
+const runQuietly = <T>(run: () => T): T => redirectConsole(() => undefined, run);
 
 function describeLackOfSteps({ steps }: WaitingCall): string {
   const remedy = steps < SCHEDULE_LIMITS.stepsMax ? "higher steps" : "less to do";

@@ -129,6 +129,37 @@ export default define((_, { rows }, { schedule }) => { ${after} }).upgradeFrom(d
   expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, keys]);
 });
 
+/** Loads the same handler as version 1, and as a version 2 that converts the entries in the background. */
+async function loadBothVersions(body: string): Promise<[Application, Application]> {
+  const define = `import { repeating } from "cairn-ledger/application";
+const run = ([{ cents }], { rows }, { time }) => { ${body} };
+const define = () => application("odd", { rows: collection() }).operation("pay", any, run).operation("again", any, repeating(60_000), run);`;
+  return [
+    loadIsolatedApplication(await packSource(`${define} export default define();`)),
+    loadIsolatedApplication(
+      await packSource(`${define} export default define().upgradeFrom(define(), { rows: (row) => row + 1 });`, 2),
+    ),
+  ];
+}
+
+test.each<[string, string, ...Plan[]]>([
+  ["at a later time", `while (time > ${DUE + 30_000});`, ["a", "again", 1, STEPS]],
+  ["in its second run", ONCE, ["a", "again", 1, STEPS]],
+  ["after another call", ONCE, ["a", "pay", 1, STEPS], ["b", "pay", 1, STEPS]],
+])(
+  "An upgrade is not blamed for an overdue call that runs out of steps %s under both codes",
+  async (_, body, ...plans) => {
+    const { state } = schedule(plans, false);
+    first.execute(utf8('{"fill":2000}'), state, { ...BLOCK, version: 1 });
+    const [inForce, proposed] = await loadBothVersions(body);
+    const execute = vi.spyOn(proposed, "execute");
+    const trial = tryCode(inForce, proposed, state, { time: DUE + 1 });
+    const failures = execute.mock.results.filter(({ type }) => type === "throw").map(({ value }) => String(value));
+    expect(failures).toContainEqual(expect.stringContaining(`more than ${STEPS} steps`));
+    expect(listKeys(trial)).toBeUndefined();
+  },
+);
+
 test("A call whose input changes is named once", async () => {
   const { state } = schedule([["tight", "pay", LONG, STEPS]]);
   const { ending } = tryCode(first, await load("", 1), state).waitingCalls ?? {};
