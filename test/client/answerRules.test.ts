@@ -21,6 +21,7 @@ const JUMP = { name: "clock", jumpedTo: DAY_MS };
 const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
 const BARE = { ...OPENING, told: "done", lacksResult: true } as const;
 const APPROVED = call(2_000, { told: "done", id: "first", lacksResult: true, approves: true });
+const UPGRADED = [act(0, { name: "upgrade" })];
 const STARVED = [{ start: 0, end: 30_000 }];
 /** Calls of other orders that fail in a block every two seconds. */
 const PROGRESS = Array.from({ length: 12 }, (_, n) =>
@@ -75,15 +76,28 @@ test.each<[string, Partial<History>, string?]>([
     { calls: [DONE], actions: [...recover(5), act(200, { recovery: { stoppedAt: 250, lastBlock: 1 } })] },
     "is told done, but was never executed",
   ],
-  ["a repeated approval that has ended its request as void", { calls: [refuse({ id: "first" }), APPROVED] }],
+  [
+    "a success without a height before a recovery",
+    { calls: [{ ...DONE, height: undefined }], actions: recover(4) },
+    "is told done, but was never executed",
+  ],
+  [
+    "a repeated approval that has ended its request as void",
+    { calls: [refuse({ id: "first" }), APPROVED], actions: UPGRADED },
+  ],
+  [
+    "a repeated approval that no other code can have made void",
+    { calls: [call(0, { told: "unknown" }), APPROVED], actions: [act(0)] },
+    "is told done, but was never executed",
+  ],
   [
     "a repeated approval whose first transaction nobody has sent",
-    { calls: [refuse({ id: "other" }), APPROVED] },
+    { calls: [refuse({ id: "other" }), APPROVED], actions: UPGRADED },
     "is told done, but was never executed",
   ],
   [
     "a repeated order whose first transaction has failed",
-    { calls: [refuse({ id: "first" }), { ...APPROVED, approves: false }] },
+    { calls: [refuse({ id: "first" }), { ...APPROVED, approves: false }], actions: UPGRADED },
     "is told done, but was never executed",
   ],
   ["another result", { calls: [DONE], executions: [{ ...RUN, result: 2 }] }, "is told another result"],

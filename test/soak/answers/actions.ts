@@ -251,7 +251,8 @@ async function recover({ chain, now }: Scene, survivor: NodeProcess, resetsTime:
   const lost = chain.producers.filter((node) => node !== survivor);
   await Promise.all(lost.map((node) => node.stop("SIGKILL")));
   await sleep(500);
-  const { height } = (await survivor.fetchStatus()).irreversible;
+  // Another node may have confirmed a block that is not irreversible here. Under BFT, only a certified one can be such a block.
+  const { height } = (await survivor.fetchStatus())[chain.plan.engine === "bft" ? "irreversible" : "head"];
   await chain.stopAll();
   const [stoppedAt, out] = [now(), chain.nameFile("recovered")];
   const report = await chain.run(

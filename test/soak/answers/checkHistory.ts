@@ -28,7 +28,8 @@ export function checkHistory(recorded: History): Violation[] {
   for (const [name, calls] of Map.groupBy(history.calls.map(toOwnEffect), ({ order }) => order)) {
     const runs = executions.get(name) ?? [];
     const kept = calls.filter(
-      (call) => /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history) && !isVoid(call, calls, runs),
+      (call) =>
+        /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history) && !isVoid(call, calls, runs, history),
     );
     const order = { calls, runs, kept };
     orders.set(name, order);
@@ -113,15 +114,16 @@ function isLost(call: Call, runs: readonly Execution[], { actions }: History): b
   const recoveries = actions.flatMap(({ recovery }) => recovery ?? []);
   return recoveries.some(
     ({ stoppedAt, lastBlock }, at) =>
-      call.start < stoppedAt &&
-      call.end > (recoveries[at - 1]?.stoppedAt ?? 0) &&
-      (call.height ?? Infinity) > lastBlock,
+      call.start < stoppedAt && call.end > (recoveries[at - 1]?.stoppedAt ?? 0) && (call.height ?? 0) > lastBlock,
   );
 }
 
 /** Whether a success without its result is that of an approval which has ended its request without running it. */
-function isVoid(call: Call, calls: readonly Call[], runs: readonly Execution[]): boolean {
+function isVoid(call: Call, calls: readonly Call[], runs: readonly Execution[], { actions }: History): boolean {
   if (!call.approves || !call.lacksResult || runs.length > 0) return false;
+  // Only other code makes a request void.
+  if (!actions.some(({ name, start }) => /^(?:upgrade|go-back|migration)$/.test(name) && start < call.end))
+    return false;
   return calls.some(({ told, id = call.id }) => id === call.id && (told === "not done" || told === "unknown"));
 }
 
