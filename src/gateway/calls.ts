@@ -81,12 +81,12 @@ export class CallSubmitter {
     });
     // The client then passes a node's refusal on at once, and `#requireFinalRefusal` judges it.
     markUnsent(prepared);
-    const outcome = await this.#chain.client
+    const submitted = this.#chain.client
       .submit(prepared, { ...withLimit(), onRefusal: () => undefined })
       .catch((error: unknown) =>
         error instanceof ClientError && error.code === "ALREADY_DONE" ? error : Promise.reject(error as Error),
       );
-    this.#chain.requireOwnChain();
+    const outcome = await this.#chain.awaitOnOwnChain(submitted);
     if (outcome instanceof ClientError) {
       const { id, height } = outcome.details;
       return { status: STATUS.resultPruned, body: { status: "pruned", id, height } };

@@ -51,6 +51,18 @@ test("After a final refusal, the copy that an earlier request has left behind ca
   expect(await balanceOf("c")).toBe(0);
 });
 
+test("A call that is under way during a recovery is told so before its time is over", async () => {
+  const { ask } = await start();
+  // The client waits for the expiry of a transaction that the old chain may have accepted.
+  const submit = vi.spyOn(CairnClient.prototype, "submit").mockImplementationOnce(function (this: CairnClient) {
+    vi.spyOn(this.caller, "chainId", "get").mockReturnValue("0".repeat(64));
+    return new Promise(() => undefined);
+  });
+  onTestFinished(() => submit.mockRestore());
+  const answer = await ask("ann", "/calls/pay", { to: "lost", cents: 1 }, "lost order");
+  expect(answer).toMatchObject({ http: 503, code: "OTHER_CHAIN" });
+}, 15_000);
+
 test.each([
   { status: "expired", id: "" },
   { status: "invalid", code: "TRANSACTION_EXPIRED", message: "it is too late" },
