@@ -1,6 +1,7 @@
 /** The trial of an upgrade: migrates a copy of the state as the chain would, and checks all that is stored. */
+import { readDueTimeFromNonce } from "../../../chain/block/scheduledCall.ts";
 import type { Application } from "../../../chain/execution/application.ts";
-import { supportsScheduledCalls } from "../../../chain/execution/schedule.ts";
+import { findCallByKey, supportsScheduledCalls } from "../../../chain/execution/schedule.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
@@ -12,6 +13,7 @@ import { formatErrorWithLocation } from "../../application/faultMessages.ts";
 import { toHistoryName } from "../../application/history/entryVersions.ts";
 import {
   findActiveVersion,
+  MIGRATION_CALL,
   MIGRATION_MISSING,
   readMigrationProgress,
 } from "../../application/upgrading/migrationRecord.ts";
@@ -87,10 +89,13 @@ export function runTrial(
   task: TrialPlan,
   { genesis, application, loadInForce, makeCopy, reportProgress }: TrialSetting,
 ): UpgradeReport {
-  const { height, time, configuration, packed, decided, tried, listsAll } = task;
+  const { height, configuration, packed, decided, tried, listsAll } = task;
   const { engine, limits, versions, terms, continues } = genesis;
   const copy = makeCopy();
   const { state, stored } = copy;
+  // The state can be newer than the task. The next piece of a running migration is then due later, and no block would run it.
+  const piece = findCallByKey(stored, MIGRATION_CALL.key);
+  const time = Math.max(task.time, piece ? readDueTimeFromNonce(piece.nonce) : 0);
   const makeSets = (each: Versions, code: string | undefined) =>
     makeSingleSet(makeConfiguration(configuration.producers, each, configuration.engine, { ...configuration, code }));
   const [setsBefore, sets] = [makeSets(decided, configuration.code), makeSets(tried, packed)];
@@ -196,7 +201,7 @@ export function runTrial(
     ...(changedEntries.length > 0 && { changedEntries }),
     ...(vanishedFields.length > 0 && { vanishedFields }),
     ...(supportsScheduledCalls(application, decided.rules) &&
-      checkScheduledCalls(comparison, findCallsOutOfSteps(listWaitingCalls(stored), codes))),
+      checkScheduledCalls(comparison, findCallsOutOfSteps(stored, codes))),
     ...(requestInputs && { requestInputs }),
   };
   const { count, examples } = entryCheck.misfits;

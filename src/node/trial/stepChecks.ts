@@ -2,13 +2,15 @@
  * Finds waiting calls that run out of their steps under proposed code, but not under the code in force. Other code pays for
  * the check of a call's fingerprint, whose steps grow with the input.
  */
-import type { Application } from "../../../chain/execution/application.ts";
+import { readDueTimeFromNonce } from "../../../chain/block/scheduledCall.ts";
+import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
-import type { WaitingCall } from "../../../chain/execution/schedule.ts";
+import { listFirstWaitingCalls, type WaitingCall } from "../../../chain/execution/schedule.ts";
 import type { TrialStep } from "../../api/upgrade.ts";
 import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
 import { createStepLimitError } from "../../runtime/isolation/runtimeErrors.ts";
 import { EXAMPLES_MAX } from "./misfits.ts";
+import { listWaitingCalls } from "./pendingWorkChecks.ts";
 import type { TrialChain } from "./trialChain.ts";
 
 interface StepComparison {
@@ -23,24 +25,22 @@ interface StepComparison {
 
 /** Describes such calls by their keys. Trusted code counts no steps, so it is not run. */
 export function findCallsOutOfSteps(
-  calls: Iterable<WaitingCall>,
+  stored: StateView,
   { application, chain, loadInForce, continueWith, onProgress }: StepComparison,
 ): Map<string, string> {
   const found = new Map<string, string>();
-  const sample = application.usedSteps === undefined ? [] : listTightestCalls(calls);
+  // If a migration's blocks have run waiting calls, the states of the two codes differ by more than the upgrade.
+  const hasRunCalls = listFirstWaitingCalls(stored, 1).some(
+    ({ nonce }) => readDueTimeFromNonce(nonce) <= chain.callsRunUntil,
+  );
+  const sample = application.usedSteps === undefined || hasRunCalls ? [] : listTightestCalls(listWaitingCalls(stored));
   let earlier: TrialChain | undefined;
   for (const [done, call] of sample.entries()) {
-    const reportProgress = (): void => onProgress({ phase: "calls", done, total: sample.length });
-    reportProgress();
+    onProgress({ phase: "calls", done, total: sample.length });
     if (!runsOutOfSteps(chain, call)) continue;
     const inForce = loadInForce();
-    if (inForce === undefined) continue;
-    if (inForce.usedSteps !== undefined && earlier === undefined) {
-      // The blocks of a migration have run overdue calls, whose effects must not count against the proposed code.
-      const opened = (earlier = continueWith(inForce));
-      runQuietly(() => opened.catchUpWith(chain, reportProgress));
-    }
-    if (earlier === undefined || !runsOutOfSteps(earlier, call)) found.set(call.key, describeLackOfSteps(call));
+    if (inForce && (inForce.usedSteps === undefined || !runsOutOfSteps((earlier ??= continueWith(inForce)), call)))
+      found.set(call.key, describeLackOfSteps(call));
   }
   return found;
 }
@@ -61,11 +61,13 @@ function listTightestCalls(calls: Iterable<WaitingCall>): WaitingCall[] {
 
 function runsOutOfSteps(chain: TrialChain, call: WaitingCall): boolean {
   const { code, message } = createStepLimitError(call.steps);
-  return runQuietly(() => chain.dryRunCall(call))?.message === `${code}: ${message}`;
+  // The lines of a handler would read as if the call had happened.
+  const failure = redirectConsole(
+    () => undefined,
+    () => chain.dryRunCall(call),
+  );
+  return failure?.message === `${code}: ${message}`;
 }
-
-/** Drops the lines that handlers print, which would read as if the calls had happened. */
-const runQuietly = <T>(run: () => T): T => redirectConsole(() => undefined, run);
 
 function describeLackOfSteps({ steps }: WaitingCall): string {
   const remedy = steps < SCHEDULE_LIMITS.stepsMax ? "higher steps" : "less to do";

@@ -1,6 +1,5 @@
 /** Executes the blocks of an upgrade trial: the upgrade block, then one block per scheduled call. */
-import { equalBytes, toHex, utf8 } from "../../../base/bytes.ts";
-import { listElements } from "../../../chain/block/byteList.ts";
+import { utf8 } from "../../../base/bytes.ts";
 import { readDueTimeFromNonce, SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
 import { dequeueCall } from "../../../chain/execution/calls/roundRobinQueues.ts";
@@ -14,7 +13,6 @@ import {
 import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failureReceipt.ts";
 import { encodeCallTransaction, findCallByKey, type WaitingCall } from "../../../chain/execution/schedule.ts";
 import { type BlockUndo, NO_STATE_HASH, State } from "../../../chain/state/state.ts";
-import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import type { TrialState } from "./trialState.ts";
 
 type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" | "setsBefore">;
@@ -30,12 +28,10 @@ export class TrialChain {
   readonly #setting: Omit<ExecutionEnvironment, "duplicates">;
   #next: NextBlockContext;
   #idleBlocks = 0;
-  /** For each block so far, whether it has run a call of the application. */
-  readonly #hasRunCall: boolean[] = [];
-  /** The failures of the scheduled calls that the blocks have run, by the ids of their transactions. */
-  readonly #failures = new Map<string, TransactionFailure>();
   /** The exception thrown during the last scheduled call, even if a retry with fewer entries then succeeded. */
   thrown: unknown;
+  /** The time of the latest block that could run a scheduled call, ms since the epoch. */
+  callsRunUntil = Number.NEGATIVE_INFINITY;
 
   constructor(setting: Omit<ExecutionEnvironment, "duplicates" | "state">, copy: TrialState, first: NextBlockContext) {
     this.copy = copy;
@@ -60,32 +56,27 @@ export class TrialChain {
     const written = block.finish(NO_STATE_HASH).undo;
     const endedAt = performance.now();
     this.copy.onBlock(this.#next.height - 1, written);
-    this.#hasRunCall.push(false);
     return { written, durationMs: endedAt - began, longestStepMs, endMs: endedAt - preparedAt };
   }
 
   /** Executes one block with the next scheduled call, if one is due. */
   runNextScheduledCall(): void {
-    this.#idleBlocks = this.#runBlock(true) ? 0 : this.#idleBlocks + 1;
+    this.callsRunUntil = this.#next.time;
+    const block = this.#beginBlock();
+    this.thrown = undefined;
+    const call = block.findNextCall();
+    if (call !== undefined) block.apply(call.bytes, computeTransactionId(call.bytes), 0);
+    this.copy.onBlock(this.#next.height - 1, block.finish(NO_STATE_HASH).undo);
+    this.#idleBlocks = block.count === 0 ? this.#idleBlocks + 1 : 0;
     if (this.#idleBlocks > IDLE_BLOCKS_MAX) throw new Error("no block runs the next piece of the migration");
   }
 
-  /** Executes as many blocks as another chain has, and runs the application's overdue calls in the same ones. */
-  catchUpWith(other: TrialChain, onBlock: () => void): void {
-    for (const hasRunCall of other.#hasRunCall) {
-      onBlock();
-      this.#runBlock(hasRunCall);
-    }
-  }
-
   /** Executes a waiting call at its time, as if no other came before it, and discards its changes. @returns its failure */
-  dryRunCall(stored: WaitingCall): TransactionFailure | undefined {
-    // The blocks of a migration run the overdue calls. Then the next run with the same input counts, whatever its
-    // fingerprint, or else the one that has been.
-    const next = findCallByKey(this.copy.state, stored.key);
-    const call = next?.payload.trimEnd() === stored.payload.trimEnd() ? next : undefined;
-    const id = computeTransactionId(encodeCallTransaction(call ?? stored));
-    if (call === undefined) return this.#failures.get(toHex(id));
+  dryRunCall({ key, payload }: WaitingCall): TransactionFailure | undefined {
+    // A migration may have cancelled or replaced the call.
+    const call = findCallByKey(this.copy.state, key);
+    if (call?.payload !== payload) return undefined;
+    const id = computeTransactionId(encodeCallTransaction(call));
     const { height, sets } = this.#next;
     const time = Math.max(this.#next.time, readDueTimeFromNonce(call.nonce));
     const state = new State(this.copy.state, height - 1);
@@ -98,27 +89,6 @@ export class TrialChain {
     state.commitTransaction();
     const transaction = { payload: utf8(call.payload), nonce: call.nonce, expiresAt: SCHEDULED_EXPIRY };
     return decodeFailure(block.executeDryRun(transaction, id, { ...call, tier: "priority", readyAt: time }));
-  }
-
-  /**
-   * @param runsAnyCall if false, the block runs only a piece of a migration
-   * @returns whether the block contains a call
-   */
-  #runBlock(runsAnyCall: boolean): boolean {
-    const block = this.#beginBlock();
-    this.thrown = undefined;
-    const call = block.findNextCall();
-    const piece = findCallByKey(this.copy.state, MIGRATION_CALL.key);
-    const isPiece = call !== undefined && piece !== undefined && equalBytes(call.bytes, encodeCallTransaction(piece));
-    const id = call && (isPiece || runsAnyCall) ? computeTransactionId(call.bytes) : undefined;
-    if (call && id) block.apply(call.bytes, id, 0);
-    const { undo, receipts } = block.finish(NO_STATE_HASH);
-    this.copy.onBlock(this.#next.height - 1, undo);
-    this.#hasRunCall.push(block.count > 0 && !isPiece);
-    const [receipt] = listElements(receipts);
-    const failure = receipt && decodeFailure(receipt);
-    if (id && failure) this.#failures.set(toHex(id), failure);
-    return block.count > 0;
   }
 
   #beginBlock(): BlockExecution {

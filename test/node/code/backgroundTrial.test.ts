@@ -13,7 +13,7 @@ import { runBackgroundMigration } from "../../../src/node/trial/migrationTrial.t
 import { findMigrationMismatch, findMissingStoredVersion } from "../../../src/node/trial/storageFormatChecks.ts";
 import { TemporaryOverlay } from "../../../src/node/trial/temporaryOverlay.ts";
 import type { TrialChain } from "../../../src/node/trial/trialChain.ts";
-import { beginTrial, foundState } from "./trialFixture.ts";
+import { beginTrial, foundState, tryCode } from "./trialFixture.ts";
 
 const ENTRIES = 5_000;
 const ODD_ENTRY = 3_217;
@@ -62,6 +62,15 @@ test.each([7, RULES_VERSION])("Under rules %i, the trial converts every entry in
       ],
     })),
   );
+});
+
+test("The trial continues a running migration whose last block is later than the time of the request", () => {
+  const state = beginConverting();
+  const { code } = readMigrationProgress(state)!;
+  expect(tryCode(defineSecond(), defineSecond(), state, { time: 1, code })).toMatchObject({
+    works: true,
+    background: { collections: [{ name: "parcels" }] },
+  });
 });
 
 test("The trial finds the one entry on which a conversion throws, and passes its repair", () => {

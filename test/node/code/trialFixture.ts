@@ -43,12 +43,15 @@ function copyState(stored: StateView): TrialState {
   return copy;
 }
 
+/** `code` is the hash of the code in force. */
+type TrialOptions = Partial<Pick<TrialPlan, "hasRun" | "listsAll" | "packed" | "time"> & { code: string }>;
+
 /** Runs a whole trial on a state, or on that of a test chain of the code in force. */
 export function tryCode(
   inForce: Application,
   application: Application,
   source: StateView | { readonly time: number; readonly state: object },
-  options: Partial<Pick<TrialPlan, "hasRun" | "listsAll" | "packed" | "time">> = {},
+  { code = "1".repeat(64), ...options }: TrialOptions = {},
 ): UpgradeTrial {
   const opened = "time" in source ? vi.spyOn(inForce as DefinedApplication<{}, {}, {}>, "openState") : undefined;
   if ("time" in source) (Object.values(source.state)[0] as Collection<unknown>).has("");
@@ -57,7 +60,7 @@ export function tryCode(
     rules: RULES_VERSION,
     application: version,
   }));
-  const configuration = makeConfiguration(["ab".repeat(32)], decided, undefined, { code: "1".repeat(64) });
+  const configuration = makeConfiguration(["ab".repeat(32)], decided, undefined, { code });
   const time = "time" in source ? source.time : 1_000;
   const { state, ...report } = runTrial(
     { packed: "2".repeat(64), height: 1, time, configuration, decided: decided!, tried: tried!, ...options },

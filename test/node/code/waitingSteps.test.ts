@@ -112,32 +112,19 @@ test("A dry run prints nothing, because its lines would read as if the call had 
 });
 
 const ONCE = 'while (rows.has("seen")); rows.set("seen", 1);';
-const NEXT = `while (_[0].cents); schedule("a", ${2 * DUE}, "pay", [{ cents: 1 }], { steps: ${STEPS} });`;
-test.each([
-  ["runs out of its steps", "pay", "for (;;);", "", ["a"]],
-  ["would do so only if it ran again", "pay", ONCE, ONCE, undefined],
-  ["gives its key to a call with another input", "pay", NEXT, NEXT, undefined],
-  ["repeats, and will do so in the new version", "again", "", "for (;;);", ["a"]],
-])("The blocks of a background migration run an overdue call that %s", async (_, name, before, after, keys) => {
-  const { state } = schedule([["a", name, 1, STEPS]]);
-  first.execute(utf8('{"fill":800}'), state, { ...BLOCK, version: 1 });
-  const source = `import { repeating } from "cairn-ledger/application";
-const schema = { "~standard": { ...any["~standard"], validate: ([line]) => ({ value: [{ ...line, fee: 0 }] }) } };
-const define = (run) => application("odd", { rows: collection() }).operation("pay", schema, run).operation("again", schema, repeating(3_600_000), run);
-export default define((_, { rows }, { schedule }) => { ${after} }).upgradeFrom(define((_, { rows }, { schedule }) => { ${before} }), { rows: (row) => row + 1 });`;
-  const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state, { time: DUE + 1 });
-  expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, keys]);
-});
 
-/** Loads the same handler as version 1, and as a version 2 that converts the entries in the background. */
-async function loadBothVersions(body: string): Promise<[Application, Application]> {
+/** Loads a version 1, and a version 2 that converts the entries in the background. */
+async function loadBothVersions(before: string, after = before): Promise<[Application, Application]> {
   const define = `import { repeating } from "cairn-ledger/application";
-const run = ([{ cents }], { rows }, { time }) => { ${body} };
-const define = () => application("odd", { rows: collection() }).operation("pay", any, run).operation("again", any, repeating(60_000), run);`;
+const [before, after] = [(_, { rows }, { time }) => { ${before} }, (_, { rows }, { time }) => { ${after} }];
+const define = (run) => application("odd", { rows: collection() }).operation("pay", any, run).operation("again", any, repeating(60_000), run);`;
   return [
-    loadIsolatedApplication(await packSource(`${define} export default define();`)),
+    loadIsolatedApplication(await packSource(`${define} export default define(before);`)),
     loadIsolatedApplication(
-      await packSource(`${define} export default define().upgradeFrom(define(), { rows: (row) => row + 1 });`, 2),
+      await packSource(
+        `${define} export default define(after).upgradeFrom(define(before), { rows: (row) => row + 1 });`,
+        2,
+      ),
     ),
   ];
 }
@@ -152,13 +139,22 @@ test.each<[string, string, ...Plan[]]>([
     const { state } = schedule(plans, false);
     first.execute(utf8('{"fill":2000}'), state, { ...BLOCK, version: 1 });
     const [inForce, proposed] = await loadBothVersions(body);
-    const execute = vi.spyOn(proposed, "execute");
     const trial = tryCode(inForce, proposed, state, { time: DUE + 1 });
-    const failures = execute.mock.results.filter(({ type }) => type === "throw").map(({ value }) => String(value));
-    expect(failures).toContainEqual(expect.stringContaining(`more than ${STEPS} steps`));
-    expect(listKeys(trial)).toBeUndefined();
+    expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, undefined]);
   },
 );
+
+test("After a background migration, a call that is due later is tried under the new version", async () => {
+  const { state } = schedule([["a", "pay", 1, STEPS]], false);
+  first.execute(utf8('{"fill":2000}'), state, { ...BLOCK, version: 1 });
+  const trial = tryCode(...(await loadBothVersions("", "for (;;);")), state, { time: BLOCK.time });
+  expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, ["a"]]);
+});
+
+test("An overdue call is tried under code that needs no migration", () => {
+  const { state } = schedule([["tight", "pay", LONG, STEPS]]);
+  expect(listKeys(tryCode(first, fixed, state, { time: DUE + 1 }))).toEqual(["tight"]);
+});
 
 test("A call whose input changes is named once", async () => {
   const { state } = schedule([["tight", "pay", LONG, STEPS]]);
