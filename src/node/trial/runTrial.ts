@@ -94,7 +94,7 @@ export function runTrial(
   const copy = makeCopy();
   const { state, stored } = copy;
   // The state can be newer than the task. The next piece of a running migration is then due later, and no block would run it.
-  const piece = findCallByKey(stored, MIGRATION_CALL.key);
+  const piece = readMigrationProgress(stored) && findCallByKey(stored, MIGRATION_CALL.key);
   const time = Math.max(task.time, piece ? readDueTimeFromNonce(piece.nonce) : 0);
   const makeSets = (each: Versions, code: string | undefined) =>
     makeSingleSet(makeConfiguration(configuration.producers, each, configuration.engine, { ...configuration, code }));

@@ -29,7 +29,8 @@ export function findCallsOutOfSteps(
   { application, chain, loadInForce, continueWith, onProgress }: StepComparison,
 ): Map<string, string> {
   const found = new Map<string, string>();
-  // If a migration's blocks have run waiting calls, the states of the two codes differ by more than the upgrade.
+  // If the trial's blocks have run waiting calls, or the rest of a running migration, the states of the two codes differ by
+  // more than the upgrade.
   const hasRunCalls = listFirstWaitingCalls(stored, 1).some(
     ({ nonce }) => readDueTimeFromNonce(nonce) <= chain.callsRunUntil,
   );

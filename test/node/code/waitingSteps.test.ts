@@ -4,7 +4,13 @@ import { utf8 } from "../../../base/bytes.ts";
 import type { Application, Scheduler } from "../../../chain/execution/application.ts";
 import { CallScheduler } from "../../../chain/execution/calls/callScheduler.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
-import { findCallByKey, toRunningCall, type WaitingCall } from "../../../chain/execution/schedule.ts";
+import {
+  addCall,
+  findCallByKey,
+  removeCall,
+  toRunningCall,
+  type WaitingCall,
+} from "../../../chain/execution/schedule.ts";
 import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
 import { describeUpgradeTrials, listTrialWarnings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
 import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
@@ -185,6 +191,17 @@ export default application("odd", { rows: collection() })
     (_, { rows }) => { while (rows.has("endless")); });`;
   const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state);
   expect(trial.waitingCalls?.ending?.examples).toEqual([expect.stringMatching(/^a: it runs out/)]);
+});
+
+test("A call to which earlier rules have allowed the migration's key does not move the trial's time", async () => {
+  const { state } = schedule([["a", "pay", 1, STEPS]]);
+  const call = findCallByKey(state, "a") as WaitingCall;
+  removeCall(state, call);
+  addCall(state, { ...call, key: "cairn/migration" });
+  const source = `const define = () => application("odd", { rows: collection() });
+export default define().upgradeFrom(define(), { rows: "migrated" }, { *migrate() { if (Date.now() >= ${DUE}) throw new Error("late"); } });`;
+  const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state, { time: BLOCK.time });
+  expect(trial).toMatchObject({ works: true });
 });
 
 test("Among many calls, the trial runs only a few of each operation, which have the least steps for their length", () => {
