@@ -75,6 +75,12 @@ const checkedCallsSchema = z.object({
   changed: misfitsSchema
     .optional()
     .describe("accepted calls that would run with another input than under the code in force"),
+  stepsChecked: z
+    .literal(false)
+    .optional()
+    .describe(
+      "no call was run to count its steps, because a migration is under way, or calls are due during that of the trial",
+    ),
 });
 
 const lateRepetitionSchema = z.object({ key: z.string(), scheduledFor: time });

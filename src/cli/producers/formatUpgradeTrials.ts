@@ -39,6 +39,8 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
     ...(working[0]?.vanishedFields ?? []).map((each) => `In all, ${describeVanishedField(each)}.`),
     ...new Set(trials.flatMap(describeEntryCheck)),
     waitingCalls && describeAcceptedCalls("Scheduled calls and jobs that wait", waitingCalls),
+    waitingCalls?.stepsChecked === false &&
+      "Their steps were not checked, because a migration is under way, or calls are due during the new one.",
     ...lateRepetitions.map((each) => toPrintable(describeLateRepetition(each))),
     failedCalls && describeAcceptedCalls("Failed calls and jobs", failedCalls),
     requests && describeAffectedRequests(requests, requestInputs?.ending.count ?? 0),

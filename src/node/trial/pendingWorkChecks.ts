@@ -58,18 +58,23 @@ export interface Comparison {
 /**
  * Checks how the new code reads the waiting and failed scheduled calls, including repeating calls and job batches.
  * Skips the migration's own call.
- * @param outOfSteps describes by their keys the waiting calls that run out of their steps
+ * @param outOfSteps describes by their keys the waiting calls that run out of their steps; undefined if that is unknown
  */
 export function checkScheduledCalls(
   comparison: Comparison,
-  outOfSteps: ReadonlyMap<string, string>,
+  outOfSteps: ReadonlyMap<string, string> | undefined,
 ): Pick<UpgradeTrial, "waitingCalls" | "failedCalls"> {
   const { stored: state } = comparison;
   const waiting =
     countCalls(state).reduce((sum, each) => sum + each) - (findCallByKey(state, MIGRATION_CALL.key) ? 1 : 0);
   const failed = countFailedCalls(state) - (findFailedCall(state, MIGRATION_CALL.key) ? 1 : 0);
   return {
-    ...(waiting > 0 && { waitingCalls: validateCalls(listWaitingCalls(state), waiting, comparison, outOfSteps) }),
+    ...(waiting > 0 && {
+      waitingCalls: {
+        ...validateCalls(listWaitingCalls(state), waiting, comparison, outOfSteps),
+        ...(outOfSteps === undefined && { stepsChecked: false }),
+      },
+    }),
     ...(failed > 0 && { failedCalls: validateCalls(listFailedCalls(state, FAILED_CALLS_MAX), failed, comparison) }),
   };
 }

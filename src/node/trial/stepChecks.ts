@@ -23,18 +23,22 @@ interface StepComparison {
   readonly onProgress: (step: TrialStep) => void;
 }
 
-/** Describes such calls by their keys. Trusted code counts no steps, so it is not run. */
+/**
+ * Describes such calls by their keys. Trusted code counts no steps, so it is not run.
+ * @returns undefined if the two codes cannot be compared
+ */
 export function findCallsOutOfSteps(
   stored: StateView,
   { application, chain, loadInForce, continueWith, onProgress }: StepComparison,
-): Map<string, string> {
-  const found = new Map<string, string>();
+): Map<string, string> | undefined {
+  const sample = application.usedSteps === undefined ? [] : listTightestCalls(listWaitingCalls(stored));
   // If the trial's blocks have run waiting calls, or the rest of a running migration, the states of the two codes differ by
   // more than the upgrade.
   const hasRunCalls = listFirstWaitingCalls(stored, 1).some(
     ({ nonce }) => readDueTimeFromNonce(nonce) <= chain.callsRunUntil,
   );
-  const sample = application.usedSteps === undefined || hasRunCalls ? [] : listTightestCalls(listWaitingCalls(stored));
+  if (hasRunCalls && sample.length > 0) return undefined;
+  const found = new Map<string, string>();
   let earlier: TrialChain | undefined;
   for (const [done, call] of sample.entries()) {
     onProgress({ phase: "calls", done, total: sample.length });

@@ -147,6 +147,7 @@ test.each<[string, string, ...Plan[]]>([
     const [inForce, proposed] = await loadBothVersions(body);
     const trial = tryCode(inForce, proposed, state, { time: DUE + 1 });
     expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, undefined]);
+    expect(describeUpgradeTrials("it", [{ node: "a", trial }]).join()).toContain("Their steps were not checked");
   },
 );
 
@@ -155,6 +156,7 @@ test("After a background migration, a call that is due later is tried under the 
   first.execute(utf8('{"fill":2000}'), state, { ...BLOCK, version: 1 });
   const trial = tryCode(...(await loadBothVersions("", "for (;;);")), state, { time: BLOCK.time });
   expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, ["a"]]);
+  expect(trial.waitingCalls).not.toHaveProperty("stepsChecked");
 });
 
 test("An overdue call is tried under code that needs no migration", () => {
@@ -202,6 +204,16 @@ test("A call to which earlier rules have allowed the migration's key does not mo
 export default define().upgradeFrom(define(), { rows: "migrated" }, { *migrate() { if (Date.now() >= ${DUE}) throw new Error("late"); } });`;
   const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state, { time: BLOCK.time });
   expect(trial).toMatchObject({ works: true });
+});
+
+test("The trial does not run a call with the migration's key, whose place a background migration has taken", async () => {
+  const { state } = schedule([["a", "pay", 1, STEPS]], false);
+  const call = findCallByKey(state, "a") as WaitingCall;
+  removeCall(state, call);
+  addCall(state, { ...call, key: "cairn/migration" });
+  first.execute(utf8('{"fill":2000}'), state, { ...BLOCK, version: 1 });
+  const trial = tryCode(...(await loadBothVersions("", "for (;;);")), state, { time: BLOCK.time });
+  expect([trial.works, trial.background !== undefined, listKeys(trial)]).toEqual([true, true, undefined]);
 });
 
 test("Among many calls, the trial runs only a few of each operation, which have the least steps for their length", () => {
