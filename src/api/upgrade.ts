@@ -75,12 +75,6 @@ const checkedCallsSchema = z.object({
   changed: misfitsSchema
     .optional()
     .describe("accepted calls that would run with another input than under the code in force"),
-  stepsChecked: z
-    .literal(false)
-    .optional()
-    .describe(
-      "no call was run to count its steps, because a migration is under way, or calls are due during that of the trial",
-    ),
 });
 
 const lateRepetitionSchema = z.object({ key: z.string(), scheduledFor: time });
@@ -153,6 +147,18 @@ const trialSchema = z.object({
   changedEntries: z.array(changedEntrySchema).optional().describe("the first few entries that the migration changes"),
   vanishedFields: z.array(vanishedFieldSchema).optional().describe("the fields that the migration takes from entries"),
   revisited: misfitsSchema.optional().describe("entries that a loop of the migration adds, and then meets"),
+  waitingWorkCheck: z
+    .object({
+      steps: z
+        .boolean()
+        .describe(
+          "false: a migration has prevented the check of the calls' steps. It never covers the time of a migration",
+        ),
+    })
+    .optional()
+    .describe(
+      "present if the inputs of waiting calls, jobs and requests were compared. Absent if the trial ends early, and up to release 0.7.0",
+    ),
   requestInputs: z
     .object({
       count: count.describe("waiting requests that the upgrade does not let expire"),

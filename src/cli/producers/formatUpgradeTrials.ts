@@ -23,11 +23,11 @@ const BACKGROUND_HEADER = ["COLLECTION", "ENTRIES", "TRIED", "TRIED BY", "BLOCK"
  * @param subject the tested version, such as "version 2 of the application"
  */
 export function describeUpgradeTrials(subject: string, trials: readonly NodeTrialResult[]): string[] {
-  const working = trials.flatMap(({ trial }) => (trial?.works === true ? trial : []));
+  const complete = listCompleteTrials(trials);
   const changes = trials.flatMap(listCollectionChangeRows);
-  const stopMs = Math.max(0, ...working.map((trial) => trial.stopMs ?? 0));
-  const [slowest] = working.flatMap(({ background }) => background ?? []).sort((a, b) => b.totalMs - a.totalMs);
-  const { waitingCalls, failedCalls, requests, requestInputs, lateRepetitions = [] } = working[0] ?? {};
+  const stopMs = Math.max(0, ...complete.map((trial) => trial.stopMs ?? 0));
+  const [slowest] = complete.flatMap(({ background }) => background ?? []).sort((a, b) => b.totalMs - a.totalMs);
+  const { waitingCalls, failedCalls, requests, requestInputs, lateRepetitions = [] } = complete[0] ?? {};
   const changedEntries = trials.find(({ trial }) => trial?.changedEntries !== undefined)?.trial?.changedEntries;
   return [
     changes.length > 0 && `${subject} would change\n${formatTable(CHANGES_HEADER, changes)}`,
@@ -36,72 +36,80 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
       `${subject} would migrate in the background\n${formatTable(BACKGROUND_HEADER, trials.flatMap(listBackgroundMigrationRows))}`,
     ...(slowest ? describeBackgroundMigration(slowest) : []),
     changedEntries && `The first entries that change:${changedEntries.map(describeChangedEntry).join("")}`,
-    ...(working[0]?.vanishedFields ?? []).map((each) => `In all, ${describeVanishedField(each)}.`),
+    ...(complete[0]?.vanishedFields ?? []).map((each) => `In all, ${describeVanishedField(each)}.`),
     ...new Set(trials.flatMap(describeEntryCheck)),
     waitingCalls && describeAcceptedCalls("Scheduled calls and jobs that wait", waitingCalls),
-    waitingCalls?.stepsChecked === false &&
-      "Their steps were not checked, because a migration is under way, or calls are due during the new one.",
     ...lateRepetitions.map((each) => toPrintable(describeLateRepetition(each))),
     failedCalls && describeAcceptedCalls("Failed calls and jobs", failedCalls),
     requests && describeAffectedRequests(requests, requestInputs?.ending.count ?? 0),
     requestInputs && !requests && describeAcceptedRequests(requestInputs),
+    ...new Set(trials.map(describeUncheckedWork)),
   ].filter((line) => typeof line === "string");
 }
 
-/** Warns of what a working trial has found that may be a mistake, although the chain could run the code. */
+/** Lists the trials that have run to their end, also those with unfit entries. Those that check more come first. */
+function listCompleteTrials(trials: readonly NodeTrialResult[]): UpgradeTrial[] {
+  return trials
+    .flatMap(({ trial }) => (trial?.works === true || trial?.entryCheck !== undefined ? trial : []))
+    .sort((a, b) => Number(a.waitingWorkCheck === undefined) - Number(b.waitingWorkCheck === undefined));
+}
+
+/** Warns of what any trial has found that may be a mistake, although it does not forbid the code. */
 export function listTrialWarnings(subject: string, trials: readonly NodeTrialResult[]): string[] {
-  const { trial } = trials.find((each) => each.trial?.works === true) ?? {};
-  const warn = (found: Misfits | undefined, what: string, remedy: string): string[] =>
-    found?.count ? [`${subject} ${what.replace("#", `${found.count}`)}:${describeMisfits(found)}\n${remedy}`] : [];
+  const complete = listCompleteTrials(trials);
+  const warn = (read: (trial: UpgradeTrial) => Misfits | undefined, what: string, remedy: string): string[] => {
+    const found = complete.map(read).find((each) => each?.count);
+    return found ? [`${subject} ${what.replace("#", `${found.count}`)}:${describeMisfits(found)}\n${remedy}`] : [];
+  };
   const keepInputs = "If that is not intended, let the schema read these inputs as before.";
   return [
     ...warn(
-      trial?.requestInputs?.ending,
+      (trial) => trial.requestInputs?.ending,
       "cannot run # of the waiting requests",
       "Their requesters must ask again, unless the code takes these requests as before.",
     ),
     ...warn(
-      trial?.requestInputs?.changed,
+      (trial) => trial.requestInputs?.changed,
       "would run # of the waiting requests with another input than the approved one",
       keepInputs,
     ),
     ...warn(
-      trial?.waitingCalls?.ending,
+      (trial) => trial.waitingCalls?.ending,
       "cannot run at least # of the waiting calls and jobs, so they would fail when they are due",
       "If an input changes by mistake, let the schema read it as before.",
     ),
     ...warn(
-      trial?.failedCalls?.ending,
+      (trial) => trial.failedCalls?.ending,
       "changes the input of # of the failed calls and jobs, so a retry would fail, too",
       keepInputs,
     ),
     ...warn(
-      trial?.waitingCalls?.changed,
+      (trial) => trial.waitingCalls?.changed,
       "would run # of the waiting calls and jobs with another input than the scheduled one",
       keepInputs,
     ),
     ...warn(
-      trial?.failedCalls?.changed,
+      (trial) => trial.failedCalls?.changed,
       "would retry # of the failed calls and jobs with another input than the scheduled one",
       keepInputs,
     ),
     ...warn(
-      trial?.revisited,
+      (trial) => trial.revisited,
       "has a migration that meets # of the entries that it has just written",
       "Make sure that it does not convert them twice.",
     ),
     ...warn(
-      trial?.entryCheck?.tolerated,
+      (trial) => trial.entryCheck?.tolerated,
       "has a schema that # of the stored entries do not fit",
       "Operations would compute with these values.",
     ),
     ...warn(
-      trial?.entryCheck?.newerFields,
+      (trial) => (trial.works ? trial.entryCheck?.newerFields : undefined),
       "ran before, and lacks fields that # of the entries have got since",
       "The chain can go back to it. The fields stay, unless an operation replaces their entry.",
     ),
-    ...(trial?.vanishedFields ?? []).flatMap((each) =>
-      each.alone > 0 ? `${subject} loses data: ${describeVanishedField(each)}` : [],
+    ...(complete.find((trial) => trial.vanishedFields?.some(({ alone }) => alone > 0))?.vanishedFields ?? []).flatMap(
+      (each) => (each.alone > 0 ? `${subject} loses data: ${describeVanishedField(each)}` : []),
     ),
   ];
 }
@@ -143,6 +151,22 @@ function describeEntryCheck({ node, trial }: NodeTrialResult): string[] {
     ...unchecked.map((what) => `Not checked: ${toPrintable(what)}.`),
     earlierMisfits.count > 0 && `These faults exist under the code in force, too:${describeMisfits(earlierMisfits)}`,
   ].filter((line) => typeof line === "string");
+}
+
+/** Says what a node has not checked of the waiting calls, jobs and requests. */
+function describeUncheckedWork({ node, trial }: NodeTrialResult): string | undefined {
+  if (trial === undefined || trial.unfit) return undefined;
+  if (trial.waitingWorkCheck === undefined) {
+    const why = trial.works || trial.entryCheck ? "Its release is 0.7.0 or older" : "Its trial has ended early";
+    return `Not checked by ${node}: whether waiting calls, jobs and requests keep their inputs and fit their steps. ${why}.`;
+  }
+  if (!trial.waitingWorkCheck.steps)
+    return `Not checked by ${node}: the steps of the waiting calls, because a migration is under way, or calls are overdue.`;
+  return (
+    trial.background &&
+    trial.waitingCalls &&
+    "Not checked: the limits of calls that are due during the migration. They also pay for converting their entries."
+  );
 }
 
 function describeCheckedCollection({ name, entries, schema, indexes }: EntryCheck["collections"][number]): string {

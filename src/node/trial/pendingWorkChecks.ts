@@ -58,7 +58,7 @@ export interface Comparison {
 /**
  * Checks how the new code reads the waiting and failed scheduled calls, including repeating calls and job batches.
  * Skips the migration's own call.
- * @param outOfSteps describes by their keys the waiting calls that run out of their steps; undefined if that is unknown
+ * @param outOfSteps describes by their keys the waiting calls that run out of their steps
  */
 export function checkScheduledCalls(
   comparison: Comparison,
@@ -69,12 +69,7 @@ export function checkScheduledCalls(
     countCalls(state).reduce((sum, each) => sum + each) - (findCallByKey(state, MIGRATION_CALL.key) ? 1 : 0);
   const failed = countFailedCalls(state) - (findFailedCall(state, MIGRATION_CALL.key) ? 1 : 0);
   return {
-    ...(waiting > 0 && {
-      waitingCalls: {
-        ...validateCalls(listWaitingCalls(state), waiting, comparison, outOfSteps),
-        ...(outOfSteps === undefined && { stepsChecked: false }),
-      },
-    }),
+    ...(waiting > 0 && { waitingCalls: validateCalls(listWaitingCalls(state), waiting, comparison, outOfSteps) }),
     ...(failed > 0 && { failedCalls: validateCalls(listFailedCalls(state, FAILED_CALLS_MAX), failed, comparison) }),
   };
 }

@@ -76,7 +76,7 @@ export type UpgradeReport = Omit<UpgradeTrial, "application" | "works"> &
         readonly longestStepMs: number;
         readonly collections: readonly CollectionChange[];
       }
-    | { readonly state: "fails"; readonly because: string; readonly unfit?: true }
+    | { readonly state: "fails"; readonly because: string }
   );
 
 /**
@@ -196,16 +196,20 @@ export function runTrial(
   const comparison = { proposed, loadInForce: findInForce, keepsCode, stored, onProgress: reportProgress, listsAll };
   const requestInputs = checkRequestInputs(comparison);
   const codes = { application, chain, loadInForce: tryLoadInForce, continueWith, onProgress: reportProgress };
+  const hasCalls = supportsScheduledCalls(application, decided.rules);
+  const outOfSteps = hasCalls ? findCallsOutOfSteps(stored, codes) : new Map<string, string>();
   const found = {
+    ...report,
+    ...(background && { background: background.value }),
     entryCheck,
     ...(changedEntries.length > 0 && { changedEntries }),
     ...(vanishedFields.length > 0 && { vanishedFields }),
-    ...(supportsScheduledCalls(application, decided.rules) &&
-      checkScheduledCalls(comparison, findCallsOutOfSteps(stored, codes))),
+    waitingWorkCheck: { steps: outOfSteps !== undefined },
+    ...(hasCalls && checkScheduledCalls(comparison, outOfSteps)),
     ...(requestInputs && { requestInputs }),
   };
   const { count, examples } = entryCheck.misfits;
-  if (count === 0) return { ...report, ...(background && { background: background.value }), ...found };
+  if (count === 0) return found;
   const remedy = goesBack
     ? "The chain cannot go back to this code, because later code has stored these entries. Propose a fix that accepts them"
     : from === version
@@ -213,5 +217,6 @@ export function runTrial(
       : "Convert these entries in upgradeFrom, or let the schema accept them";
   const rest = count > examples.length ? "; cairn code try --all lists them" : "";
   const misfits = `the stored data does not fit it:${describeMisfits(entryCheck.misfits)}${rest}\n${remedy}`;
-  return { state: "fails", height, because: misfits, corrupts: true, ...found };
+  // An operator can force such code, so the report keeps all other findings.
+  return { ...found, state: "fails", because: misfits, corrupts: true };
 }

@@ -87,6 +87,39 @@ test.each([
   for (const key of ["short", "roomy"]) run(fixed, key);
 });
 
+test("A node of release 0.7.0 is said not to check waiting work, and hides no warning of another node", () => {
+  const trial = tryCode(first, fixed, schedule([["tight", "pay", LONG, STEPS]]).state);
+  const waitingCalls = { count: 1, checked: 1, refused: 0, examples: [] };
+  const old = { node: "old", trial: { ...trial, waitingWorkCheck: undefined, waitingCalls } };
+  const trials = [old, { node: "behind", trial: { ...trial, waitingCalls } }, { node: "new", trial }];
+  expect(listTrialWarnings("it", trials)).toEqual([expect.stringContaining("tight: it runs out")]);
+  expect(describeUpgradeTrials("it", [old, { node: "new", trial }]).filter((line) => line.includes("calls"))).toEqual([
+    expect.stringContaining("accepts 1 of 1, with warnings"),
+    expect.stringMatching(/^Not checked by old: .* keep their inputs .* 0.7.0 or older.$/),
+  ]);
+});
+
+test("A trial that fails for unfit entries, which an operator can force, still warns of a changed input", async () => {
+  const { state } = schedule([["a", "pay", 1, STEPS]], false);
+  first.execute(utf8('{"fill":1}'), state, { ...BLOCK, version: 1 });
+  const source = `const withSchema = (validate) => ({ "~standard": { ...any["~standard"], validate } });
+export default application("odd", { rows: collection(withSchema(() => ({ issues: [{ message: "no" }] }))) })
+  .operation("pay", withSchema(([line]) => ({ value: [{ ...line, fee: 500 }] })), () => {});`;
+  const trial = tryCode(first, loadIsolatedApplication(await packSource(source)), state);
+  expect(trial.because).toContain("the stored data does not fit");
+  expect(listTrialWarnings("it", [{ node: "a", trial }])).toEqual([expect.stringContaining("0 becomes 500")]);
+});
+
+test("A trial that ends early says that it has not checked the waiting work", async () => {
+  const { state } = schedule([["a", "pay", 1, STEPS]]);
+  const source = `const define = () => application("odd", { rows: collection() });
+export default define().upgradeFrom(define(), { rows: "migrated" }, { *migrate() { throw new Error("no"); } });`;
+  const trial = tryCode(first, loadIsolatedApplication(await packSource(source, 2)), state);
+  expect(describeUpgradeTrials("it", [{ node: "a", trial }])).toEqual([
+    expect.stringMatching(/^Not checked by a: whether waiting calls.* ended early.$/),
+  ]);
+});
+
 test("The code in force gets no warning", () => {
   const { state } = schedule([["tight", "pay", LONG, STEPS]]);
   expect(tryCode(first, first, state).waitingCalls).toEqual({ count: 1, checked: 1, refused: 0, examples: [] });
@@ -147,7 +180,7 @@ test.each<[string, string, ...Plan[]]>([
     const [inForce, proposed] = await loadBothVersions(body);
     const trial = tryCode(inForce, proposed, state, { time: DUE + 1 });
     expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, undefined]);
-    expect(describeUpgradeTrials("it", [{ node: "a", trial }]).join()).toContain("Their steps were not checked");
+    expect(describeUpgradeTrials("it", [{ node: "a", trial }]).join()).toContain("Not checked by a: the steps");
   },
 );
 
@@ -156,7 +189,10 @@ test("After a background migration, a call that is due later is tried under the 
   first.execute(utf8('{"fill":2000}'), state, { ...BLOCK, version: 1 });
   const trial = tryCode(...(await loadBothVersions("", "for (;;);")), state, { time: BLOCK.time });
   expect([trial.background !== undefined, listKeys(trial)]).toEqual([true, ["a"]]);
-  expect(trial.waitingCalls).not.toHaveProperty("stepsChecked");
+  expect(describeUpgradeTrials("it", [{ node: "a", trial }]).filter((line) => line.includes("calls"))).toEqual([
+    expect.stringContaining("accepts 1 of 1, with warnings"),
+    expect.stringMatching(/^Not checked: the limits of calls that are due during the migration/),
+  ]);
 });
 
 test("An overdue call is tried under code that needs no migration", () => {
