@@ -11,7 +11,6 @@ import { normalizeText, type PackedContent, type PackedModule } from "../loading
 import { addCodeNumber, BLANK_CODE_NUMBER } from "../isolation/codeNumber.ts";
 import { createStableIdPlugin } from "./stableModuleIds.ts";
 import { toScript } from "./simplifySource.ts";
-import { memoizeResult } from "./packCache.ts";
 
 /** Resolves a path relative to `src`, without extension, to a file of this package. */
 function resolveLibraryFile(path: string): string {
@@ -91,6 +90,9 @@ export const LIBRARY = {
 const MAIN_MODULE_PATH = toPackagePath("cairn-ledger/main");
 const EXAMINE_MODULE: LibraryModule = { name: "cairn-ledger/examine", path: "runtime/guest/examine" };
 
+/** The bundles of the library, by the names of their parts. They do not depend on the application's files. */
+const libraries = new Map<string, readonly PackedModule[]>();
+
 type Program = Pick<PackedContent, "entry" | "modules">;
 
 /**
@@ -147,14 +149,11 @@ async function addGuestLibrary(
   ];
   const lines = [...parts.flatMap(({ name, isGlobal }) => (isGlobal ? `import "${name}";` : [])), ...start];
   const main = { path: MAIN_MODULE_PATH, imports: { application: entry }, text: lines.join("\n") };
-  return {
-    entry: MAIN_MODULE_PATH,
-    modules: [
-      ...modules.map(toJavaScript),
-      main,
-      ...(await memoizeResult(["library", parts], () => bundleLibrary(parts))),
-    ],
-  };
+  const own = modules.map(toJavaScript);
+  const key = parts.map(({ name }) => name).join();
+  const library = libraries.get(key) ?? (await bundleLibrary(parts));
+  libraries.set(key, library);
+  return { entry: MAIN_MODULE_PATH, modules: [...own, main, ...library] };
 }
 
 /** Converts TypeScript or JSON to JavaScript. Types become spaces, so errors keep their line numbers. */
