@@ -64,14 +64,23 @@ async function inPostgres(): Promise<Databases> {
   const server = new PostgresServer();
   server.demandPasswords();
   await server.start();
+  // A connection costs the server much more than a query does.
+  const readers = new Map<string, Client>();
   return {
     open: async (name) => {
-      await server.query("postgres", `CREATE DATABASE ${name}`).catch(() => undefined);
+      if (!readers.has(name)) {
+        await server.query("postgres", `CREATE DATABASE ${name}`);
+        readers.set(name, new Client(server.url(name)));
+        await readers.get(name).connect();
+      }
       return openPostgres(readPostgresUrl(server.url(name)), CHAIN);
     },
-    query: (name, text) => server.query(name, text),
+    query: async (name, text) => (await readers.get(name)?.query(text))?.rows ?? server.query(name, text),
     url: (name) => server.url(name),
-    end: () => server.remove(),
+    end: async () => {
+      for (const reader of readers.values()) await reader.end();
+      await server.remove();
+    },
   };
 }
 
