@@ -149,6 +149,9 @@ const trialSchema = z.object({
   revisited: misfitsSchema.optional().describe("entries that a loop of the migration adds, and then meets"),
   waitingWorkCheck: z
     .object({
+      compared: z
+        .boolean()
+        .describe("false: work waits, but the code in force is missing, so changes can go unnoticed"),
       steps: z
         .boolean()
         .describe(
@@ -157,7 +160,7 @@ const trialSchema = z.object({
     })
     .optional()
     .describe(
-      "present if the inputs of waiting calls, jobs and requests were compared. Absent if the trial ends early, and up to release 0.7.0",
+      "the check of waiting calls, jobs and requests. Absent if the trial ends early or has nothing to run, and up to release 0.7.0",
     ),
   requestInputs: z
     .object({

@@ -54,11 +54,24 @@ export function* listTrialConcerns(trials: readonly NodeTrialResult[], isNewVers
     if (migrates && stepMs > SLOW_STEP_MS) yield { code: "MIGRATION_BLOCKS", node, stepMs };
   }
   const [waiting, failed] = (["waitingCalls", "failedCalls"] as const).map((kind) =>
-    trials.map(({ trial }) => trial?.[kind]).find((calls) => calls !== undefined && calls.refused > 0),
+    sortNewestFirst(trials)
+      .map(({ trial }) => trial?.[kind])
+      .find((calls) => calls !== undefined && calls.refused > 0),
   );
   if (failed !== undefined) yield { code: "RETRIES_REFUSED", calls: failed };
   if (waiting !== undefined) yield { code: "CALLS_REFUSED", calls: waiting, trials };
   if (trials.length > 0) yield { code: "TRIED", trials };
+}
+
+/** Orders trials by the height of their state, because a node that is behind does not know all waiting work. */
+export function sortNewestFirst(trials: readonly NodeTrialResult[]): NodeTrialResult[] {
+  return trials.toSorted((a, b) => (b.trial?.height ?? 0) - (a.trial?.height ?? 0));
+}
+
+/** Lists the further concerns of the trials that have raised one. `--force` would override them all at once. */
+export function listFurtherTrialConcerns(concern: Concern): Concern[] {
+  const all = "trials" in concern ? [...listTrialConcerns(concern.trials, false)] : [];
+  return all.slice(all.findIndex(({ code }) => code === concern.code) + 1);
 }
 
 async function runUpgradeTrials(nodes: readonly NamedClient[], query: TrialQuery): Promise<NodeTrialResult[]> {

@@ -64,8 +64,7 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
   const inForce = stored?.isIsolated
     ? loadPackedApplication(stored)
     : openInstalledCode(name, chain.module, dir).loadByHash(code, decided.application);
-  if (!inForce.ok)
-    printError(`warning: the code in force is missing, so nothing is compared with it: ${inForce.error}`);
+  if (!inForce.ok) printError(`cairn: the code in force is missing, so nothing is compared with it: ${inForce.error}`);
   const { show, erase } = openProgressLine();
   const reportProgress = ({ phase, collection = "", done, total }: TrialStep): void =>
     show(() => toPrintable(`trying the code: ${phase} ${collection} ${done}${total > 0 ? ` of ${total}` : ""}`));

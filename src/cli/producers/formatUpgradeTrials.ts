@@ -9,6 +9,7 @@ import type {
   VanishedField,
 } from "../../api/upgrade.ts";
 import type { NodeTrialResult } from "../../governance/safetyConcern.ts";
+import { sortNewestFirst } from "../../governance/upgradeTrials.ts";
 import { describeFieldChange } from "../../node/trial/fieldChanges.ts";
 import { describeLateRepetition } from "../../node/trial/lateRepetitions.ts";
 import { describeMisfits } from "../../node/trial/misfits.ts";
@@ -47,9 +48,12 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
   ].filter((line) => typeof line === "string");
 }
 
-/** Lists the trials that have run to their end, also those with unfit entries. Those that check more come first. */
+/**
+ * Lists the trials that have run to their end, also those with unfit entries. Those that check the waiting work come first,
+ * and among them those of the newest state.
+ */
 function listCompleteTrials(trials: readonly NodeTrialResult[]): UpgradeTrial[] {
-  return trials
+  return sortNewestFirst(trials)
     .flatMap(({ trial }) => (trial?.works === true || trial?.entryCheck !== undefined ? trial : []))
     .sort((a, b) => Number(a.waitingWorkCheck === undefined) - Number(b.waitingWorkCheck === undefined));
 }
@@ -63,6 +67,11 @@ export function listTrialWarnings(subject: string, trials: readonly NodeTrialRes
   };
   const keepInputs = "If that is not intended, let the schema read these inputs as before.";
   return [
+    ...trials.flatMap(({ node, trial }) =>
+      trial?.waitingWorkCheck?.compared === false
+        ? `${node} lacks the code in force, so it cannot tell whether ${subject} changes the waiting calls, jobs and requests`
+        : [],
+    ),
     ...warn(
       (trial) => trial.requestInputs?.ending,
       "cannot run # of the waiting requests",
@@ -155,7 +164,8 @@ function describeEntryCheck({ node, trial }: NodeTrialResult): string[] {
 
 /** Says what a node has not checked of the waiting calls, jobs and requests. */
 function describeUncheckedWork({ node, trial }: NodeTrialResult): string | undefined {
-  if (trial === undefined || trial.unfit) return undefined;
+  // A working trial without an estimate has had no other code to run.
+  if (trial === undefined || trial.unfit || (trial.works && trial.stopMs === undefined)) return undefined;
   if (trial.waitingWorkCheck === undefined) {
     const why = trial.works || trial.entryCheck ? "Its release is 0.7.0 or older" : "Its trial has ended early";
     return `Not checked by ${node}: whether waiting calls, jobs and requests keep their inputs and fit their steps. ${why}.`;

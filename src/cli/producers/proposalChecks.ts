@@ -18,7 +18,11 @@ import {
 import { type EngineTolerance, computeEngineFaultTolerance } from "../../governance/faultTolerance.ts";
 import { verifyReportedProducerSet } from "../../governance/verifyProducerSet.ts";
 import { readMatchingGenesis, findNodePublicKey } from "../../governance/signer.ts";
-import { type NamedClient, findUpgradeTrialConcerns } from "../../governance/upgradeTrials.ts";
+import {
+  type NamedClient,
+  findUpgradeTrialConcerns,
+  listFurtherTrialConcerns,
+} from "../../governance/upgradeTrials.ts";
 import { type ClientFlags, createCliClient, narrowFlagsToNode, resolveUrls } from "../client.ts";
 import { Failure } from "../../system/failure.ts";
 import { colourize, print, printError, printJson } from "../terminal.ts";
@@ -121,7 +125,12 @@ async function reportSafetyConcerns(
   let told: CheckResultJson = {};
   for await (const concern of concerns) {
     const words = describeConcern(concern, proposal);
-    if (forbidsSigning(concern, force)) throwProposalRefused(words, json);
+    if (forbidsSigning(concern, force)) {
+      for (const further of listFurtherTrialConcerns(concern))
+        for (const warning of describeConcern(further, proposal).warnings ?? [])
+          printError(colourize("yellow", warning));
+      throwProposalRefused(words, json);
+    }
     if (words.note !== undefined) printError(words.note);
     for (const warning of words.warnings ?? []) printError(colourize("yellow", warning));
     if (words.report !== undefined && !json) print(words.report);

@@ -198,15 +198,19 @@ export function runTrial(
   const codes = { application, chain, loadInForce: tryLoadInForce, continueWith, onProgress: reportProgress };
   const hasCalls = supportsScheduledCalls(application, decided.rules);
   const outOfSteps = hasCalls ? findCallsOutOfSteps(stored, codes) : new Map<string, string>();
+  const work = {
+    ...(hasCalls && checkScheduledCalls(comparison, outOfSteps)),
+    ...(requestInputs && { requestInputs }),
+  };
+  const compared = Object.keys(work).length === 0 || tryLoadInForce() !== undefined;
   const found = {
     ...report,
     ...(background && { background: background.value }),
     entryCheck,
     ...(changedEntries.length > 0 && { changedEntries }),
     ...(vanishedFields.length > 0 && { vanishedFields }),
-    waitingWorkCheck: { steps: outOfSteps !== undefined },
-    ...(hasCalls && checkScheduledCalls(comparison, outOfSteps)),
-    ...(requestInputs && { requestInputs }),
+    waitingWorkCheck: { compared, steps: outOfSteps !== undefined },
+    ...work,
   };
   const { count, examples } = entryCheck.misfits;
   if (count === 0) return found;

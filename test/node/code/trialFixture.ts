@@ -44,14 +44,16 @@ function copyState(stored: StateView): TrialState {
 }
 
 /** `code` is the hash of the code in force. */
-type TrialOptions = Partial<Pick<TrialPlan, "hasRun" | "listsAll" | "packed" | "time"> & { code: string }>;
+type TrialOptions = Partial<
+  Pick<TrialPlan, "hasRun" | "listsAll" | "packed" | "time"> & { code: string; lacksCode: true }
+>;
 
 /** Runs a whole trial on a state, or on that of a test chain of the code in force. */
 export function tryCode(
   inForce: Application,
   application: Application,
   source: StateView | { readonly time: number; readonly state: object },
-  { code = "1".repeat(64), ...options }: TrialOptions = {},
+  { code = "1".repeat(64), lacksCode, ...options }: TrialOptions = {},
 ): UpgradeTrial {
   const opened = "time" in source ? vi.spyOn(inForce as DefinedApplication<{}, {}, {}>, "openState") : undefined;
   if ("time" in source) (Object.values(source.state)[0] as Collection<unknown>).has("");
@@ -67,7 +69,10 @@ export function tryCode(
     {
       genesis: { engine: "raft", limits: LIMITS, versions: decided! },
       application,
-      loadInForce: () => inForce,
+      loadInForce: () => {
+        if (lacksCode) throw new Error("the code in force is missing");
+        return inForce;
+      },
       makeCopy: () => copyState(stored),
       reportProgress: () => undefined,
     },

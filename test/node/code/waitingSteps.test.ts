@@ -1,5 +1,5 @@
 /** The trial of an upgrade warns of waiting calls that run out of their steps only under the new code. */
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application, Scheduler } from "../../../chain/execution/application.ts";
 import { CallScheduler } from "../../../chain/execution/calls/callScheduler.ts";
@@ -13,10 +13,12 @@ import {
 } from "../../../chain/execution/schedule.ts";
 import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
 import { describeUpgradeTrials, listTrialWarnings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
+import { runUpgradeTrial } from "../../../src/cli/producers/proposalChecks.ts";
 import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
 import { listTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
 import { createConsolePrinter } from "../../../src/runtime/isolation/consolePrinter.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
+import { scratchDirectory } from "../../fixtures/resources.ts";
 import { BLOCK, packSource } from "../../runtime/isolation/guests.ts";
 import { foundState, LIMITS, tryCode } from "./trialFixture.ts";
 
@@ -99,15 +101,46 @@ test("A node of release 0.7.0 is said not to check waiting work, and hides no wa
   ]);
 });
 
-test("A trial that fails for unfit entries, which an operator can force, still warns of a changed input", async () => {
+test("The findings are those of the node with the newest state", () => {
+  const tryWith = (...keys: string[]) =>
+    tryCode(first, fixed, schedule(keys.map((key) => [key, "pay", LONG, STEPS])).state);
+  const trials = [
+    { node: "behind", trial: tryWith("a") },
+    { node: "ahead", trial: { ...tryWith("a", "b"), height: 9 } },
+  ];
+  expect(listTrialWarnings("it", trials)).toEqual([expect.stringContaining("at least 2 of")]);
+  expect(describeUpgradeTrials("it", trials).join()).toContain("accepts 2 of 2");
+});
+
+test("A trial without the code in force warns of that, if any work waits", () => {
+  const warn = (...plans: Plan[]) =>
+    listTrialWarnings("it", [{ node: "a", trial: tryCode(first, fixed, schedule(plans).state, { lacksCode: true }) }]);
+  expect(warn(["a", "pay", 1, STEPS])).toEqual([expect.stringMatching(/^a lacks the code in force/)]);
+  expect(warn()).toEqual([]);
+});
+
+test("A node that has had no other code to run is not taken for an old one", () => {
+  const trial = { application: 2, works: true, height: 1, durationMs: 0, longestStepMs: 0, collections: [] };
+  expect(describeUpgradeTrials("it", [{ node: "a", trial }])).toEqual([]);
+});
+
+test("A refusal for unfit entries, which an operator can override, warns of a changed input, too", async () => {
   const { state } = schedule([["a", "pay", 1, STEPS]], false);
   first.execute(utf8('{"fill":1}'), state, { ...BLOCK, version: 1 });
   const source = `const withSchema = (validate) => ({ "~standard": { ...any["~standard"], validate } });
 export default application("odd", { rows: collection(withSchema(() => ({ issues: [{ message: "no" }] }))) })
   .operation("pay", withSchema(([line]) => ({ value: [{ ...line, fee: 500 }] })), () => {});`;
   const trial = tryCode(first, loadIsolatedApplication(await packSource(source)), state);
-  expect(trial.because).toContain("the stored data does not fit");
-  expect(listTrialWarnings("it", [{ node: "a", trial }])).toEqual([expect.stringContaining("0 becomes 500")]);
+  const node = { status: async () => ({ node: { key: "a", name: "a" } }), post: async () => trial };
+  const propose = (force: boolean) =>
+    runUpgradeTrial({ code: "2".repeat(64) } as never, scratchDirectory(), node as never, { force, json: true });
+  const [stdout, stderr] = [process.stdout, process.stderr].map((each) =>
+    vi.spyOn(each, "write").mockReturnValue(true),
+  );
+  onTestFinished(() => [stdout, stderr].forEach((each) => each.mockRestore()));
+  await expect(propose(false)).rejects.toThrow("the stored data does not fit");
+  await propose(true);
+  expect(stderr.mock.calls.filter(([text]) => String(text).includes("0 becomes 500"))).toHaveLength(2);
 });
 
 test("A trial that ends early says that it has not checked the waiting work", async () => {
