@@ -151,11 +151,13 @@ const trialSchema = z.object({
     .object({
       compared: z
         .boolean()
-        .describe("false: work waits, but the code in force is missing, so changes can go unnoticed"),
+        .describe(
+          "false: work waits, but the code in force is missing, or its source files may be edited, so changes can go unnoticed",
+        ),
       steps: z
         .boolean()
         .describe(
-          "false: a migration has prevented the check of the calls' steps. It never covers the time of a migration",
+          "false: that, or a migration, has prevented the check of the calls' steps. It never covers the time of a migration",
         ),
     })
     .optional()

@@ -68,12 +68,6 @@ export function sortNewestFirst(trials: readonly NodeTrialResult[]): NodeTrialRe
   return trials.toSorted((a, b) => (b.trial?.height ?? 0) - (a.trial?.height ?? 0));
 }
 
-/** Lists the further concerns of the trials that have raised one. `--force` would override them all at once. */
-export function listFurtherTrialConcerns(concern: Concern): Concern[] {
-  const all = "trials" in concern ? [...listTrialConcerns(concern.trials, false)] : [];
-  return all.slice(all.findIndex(({ code }) => code === concern.code) + 1);
-}
-
 async function runUpgradeTrials(nodes: readonly NamedClient[], query: TrialQuery): Promise<NodeTrialResult[]> {
   const asked = await Promise.all(nodes.map((node) => runTrialAtNode(node, query)));
   // Deduplicate by node key, because the same node may be given both by URL and by directory.

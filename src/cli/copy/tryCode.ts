@@ -82,7 +82,9 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
   try {
     const loadInForce = () => unwrapOrFail(inForce);
     const makeCopy = () => copies[copies.push(new TrialState(chain.state, height)) - 1] as TrialState;
-    const setting = { genesis: toGenesis(genesis), application, loadInForce, makeCopy, reportProgress };
+    // Only a node knows with which source files it has started.
+    const mayBeEdited = () => code === undefined;
+    const setting = { genesis: toGenesis(genesis), application, loadInForce, mayBeEdited, makeCopy, reportProgress };
     // The standard output belongs to the report.
     return redirectConsole(printError, () => runTrial(plan, setting));
   } finally {

@@ -69,7 +69,8 @@ export function listTrialWarnings(subject: string, trials: readonly NodeTrialRes
   return [
     ...trials.flatMap(({ node, trial }) =>
       trial?.waitingWorkCheck?.compared === false
-        ? `${node} lacks the code in force, so it cannot tell whether ${subject} changes the waiting calls, jobs and requests`
+        ? `${node} cannot tell whether ${subject} changes the waiting calls, jobs and requests: ` +
+          "the code in force is missing, or its source files may be edited"
         : [],
     ),
     ...warn(
@@ -170,7 +171,7 @@ function describeUncheckedWork({ node, trial }: NodeTrialResult): string | undef
     const why = trial.works || trial.entryCheck ? "Its release is 0.7.0 or older" : "Its trial has ended early";
     return `Not checked by ${node}: whether waiting calls, jobs and requests keep their inputs and fit their steps. ${why}.`;
   }
-  if (!trial.waitingWorkCheck.steps)
+  if (trial.waitingWorkCheck.compared && !trial.waitingWorkCheck.steps)
     return `Not checked by ${node}: the steps of the waiting calls, because a migration is under way, or calls are overdue.`;
   return (
     trial.background &&

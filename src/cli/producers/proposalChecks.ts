@@ -18,11 +18,8 @@ import {
 import { type EngineTolerance, computeEngineFaultTolerance } from "../../governance/faultTolerance.ts";
 import { verifyReportedProducerSet } from "../../governance/verifyProducerSet.ts";
 import { readMatchingGenesis, findNodePublicKey } from "../../governance/signer.ts";
-import {
-  type NamedClient,
-  findUpgradeTrialConcerns,
-  listFurtherTrialConcerns,
-} from "../../governance/upgradeTrials.ts";
+import { type NamedClient, findUpgradeTrialConcerns } from "../../governance/upgradeTrials.ts";
+import { getErrorMessage } from "../../system/systemError.ts";
 import { type ClientFlags, createCliClient, narrowFlagsToNode, resolveUrls } from "../client.ts";
 import { Failure } from "../../system/failure.ts";
 import { colourize, print, printError, printJson } from "../terminal.ts";
@@ -117,26 +114,38 @@ function createLocalNodeClients(dir: string, flags: ClientFlags): NamedClient[] 
   return client === undefined ? [] : [{ name: dir, client, onTrialProgress: showTrialProgress }];
 }
 
+/** Throws the first refusal. `--force` overrides all checks at once, so the findings of the later ones are printed before it. */
 async function reportSafetyConcerns(
   concerns: AsyncIterable<Concern> | Iterable<Concern>,
   proposal: ProposalSubject,
   { force = false, json = false }: CheckFlags,
 ): Promise<CheckResultJson> {
   let told: CheckResultJson = {};
-  for await (const concern of concerns) {
-    const words = describeConcern(concern, proposal);
-    if (forbidsSigning(concern, force)) {
-      for (const further of listFurtherTrialConcerns(concern))
-        for (const warning of describeConcern(further, proposal).warnings ?? [])
-          printError(colourize("yellow", warning));
-      throwProposalRefused(words, json);
+  let refused: ConcernMessages | undefined;
+  try {
+    for await (const concern of concerns) {
+      const words = describeConcern(concern, proposal);
+      if (refused === undefined && forbidsSigning(concern, force)) refused = words;
+      else printConcern(words, json ? undefined : refused ? printError : print);
+      if (forbidsSigning(concern, true)) break;
+      told = { ...told, ...toConcernJson(concern) };
     }
-    if (words.note !== undefined) printError(words.note);
-    for (const warning of words.warnings ?? []) printError(colourize("yellow", warning));
-    if (words.report !== undefined && !json) print(words.report);
-    told = { ...told, ...toConcernJson(concern) };
+  } catch (error) {
+    if (refused === undefined) throw error;
+    printError(`cairn: the remaining checks have not run: ${getErrorMessage(error)}`);
   }
+  if (refused !== undefined) throwProposalRefused(refused, json);
   return told;
+}
+
+function printConcern(
+  { note, warnings, refusal, report }: ConcernMessages,
+  printReport?: (text: string) => void,
+): void {
+  if (note !== undefined) printError(note);
+  for (const warning of warnings ?? (refusal === undefined ? [] : [`cairn: ${refusal}`]))
+    printError(colourize("yellow", warning));
+  if (report !== undefined) printReport?.(report);
 }
 
 function throwProposalRefused({ refusal = "", refusedJson }: ConcernMessages, json: boolean): never {

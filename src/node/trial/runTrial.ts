@@ -60,6 +60,8 @@ interface TrialSetting {
   readonly application: Application;
   /** Throws if the code is missing. */
   readonly loadInForce: () => Application;
+  /** Whether the source files that `loadInForce` has read may differ from those that the chain runs. */
+  readonly mayBeEdited?: () => boolean;
   readonly makeCopy: () => TrialState;
   readonly reportProgress: (step: TrialStep) => void;
 }
@@ -87,7 +89,7 @@ const COMMIT_TIME_FACTOR = 10;
 
 export function runTrial(
   task: TrialPlan,
-  { genesis, application, loadInForce, makeCopy, reportProgress }: TrialSetting,
+  { genesis, application, loadInForce, mayBeEdited, makeCopy, reportProgress }: TrialSetting,
 ): UpgradeReport {
   const { height, configuration, packed, decided, tried, listsAll } = task;
   const { engine, limits, versions, terms, continues } = genesis;
@@ -202,14 +204,14 @@ export function runTrial(
     ...(hasCalls && checkScheduledCalls(comparison, outOfSteps)),
     ...(requestInputs && { requestInputs }),
   };
-  const compared = Object.keys(work).length === 0 || tryLoadInForce() !== undefined;
+  const compared = Object.keys(work).length === 0 || (tryLoadInForce() !== undefined && mayBeEdited?.() !== true);
   const found = {
     ...report,
     ...(background && { background: background.value }),
     entryCheck,
     ...(changedEntries.length > 0 && { changedEntries }),
     ...(vanishedFields.length > 0 && { vanishedFields }),
-    waitingWorkCheck: { compared, steps: outOfSteps !== undefined },
+    waitingWorkCheck: { compared, steps: compared && outOfSteps !== undefined },
     ...work,
   };
   const { count, examples } = entryCheck.misfits;

@@ -37,12 +37,13 @@ function tryUpgrade(task: UpgradeTask): UpgradeReport {
   const installed = openInstalledCode(file.application.name, module, dir);
   const application = installed.loadByHash(packed, tried.application);
   if (!application.ok) return { state: "fails", because: application.error };
-  for (const [path, hash] of getApplicationFileHashes())
-    if (code.get(path) !== hash)
-      return {
-        state: "fails",
-        because: `${path} has changed since the node started: restart the node, then try again`,
-      };
+  const findEditedFile = () => [...getApplicationFileHashes()].find(([path, hash]) => code.get(path) !== hash)?.[0];
+  const edited = findEditedFile();
+  if (edited !== undefined)
+    return {
+      state: "fails",
+      because: `${edited} has changed since the node started: restart the node, then try again`,
+    };
   const { unfit } = application.value;
   if (unfit !== undefined) return { state: "fails", because: unfit, unfit: true };
   const conflict = application.value.findRulesConflict?.(tried);
@@ -65,7 +66,7 @@ function tryUpgrade(task: UpgradeTask): UpgradeReport {
     };
     const makeCopy = (): TrialState => copies[copies.push(new TrialState(database, applied)) - 1] as TrialState;
     const setting = { genesis: toGenesis(file), application: application.value, loadInForce, makeCopy, reportProgress };
-    return runTrial({ ...task, height: applied }, setting);
+    return runTrial({ ...task, height: applied }, { ...setting, mayBeEdited: () => findEditedFile() !== undefined });
   } finally {
     for (const copy of copies) copy.close();
     database.endRead();

@@ -115,8 +115,13 @@ test("The findings are those of the node with the newest state", () => {
 test("A trial without the code in force warns of that, if any work waits", () => {
   const warn = (...plans: Plan[]) =>
     listTrialWarnings("it", [{ node: "a", trial: tryCode(first, fixed, schedule(plans).state, { lacksCode: true }) }]);
-  expect(warn(["a", "pay", 1, STEPS])).toEqual([expect.stringMatching(/^a lacks the code in force/)]);
+  expect(warn(["a", "pay", 1, STEPS])).toEqual([
+    expect.stringMatching(/^a cannot tell .* the code in force is missing/),
+  ]);
   expect(warn()).toEqual([]);
+  const trial = tryCode(first, fixed, schedule([["tight", "pay", LONG, STEPS]]).state, { lacksCode: true });
+  expect(trial.waitingWorkCheck).toEqual({ compared: false, steps: false });
+  expect(describeUpgradeTrials("it", [{ node: "a", trial }]).join()).not.toContain("migration");
 });
 
 test("A node that has had no other code to run is not taken for an old one", () => {
@@ -132,15 +137,17 @@ export default application("odd", { rows: collection(withSchema(() => ({ issues:
   .operation("pay", withSchema(([line]) => ({ value: [{ ...line, fee: 500 }] })), () => {});`;
   const trial = tryCode(first, loadIsolatedApplication(await packSource(source)), state);
   const node = { status: async () => ({ node: { key: "a", name: "a" } }), post: async () => trial };
-  const propose = (force: boolean) =>
-    runUpgradeTrial({ code: "2".repeat(64) } as never, scratchDirectory(), node as never, { force, json: true });
+  const propose = (force: boolean, json = true) =>
+    runUpgradeTrial({ code: "2".repeat(64) } as never, scratchDirectory(), node as never, { force, json });
   const [stdout, stderr] = [process.stdout, process.stderr].map((each) =>
     vi.spyOn(each, "write").mockReturnValue(true),
   );
   onTestFinished(() => [stdout, stderr].forEach((each) => each.mockRestore()));
   await expect(propose(false)).rejects.toThrow("the stored data does not fit");
   await propose(true);
-  expect(stderr.mock.calls.filter(([text]) => String(text).includes("0 becomes 500"))).toHaveLength(2);
+  await expect(propose(false, false)).rejects.toThrow("the stored data does not fit");
+  expect(stderr.mock.lastCall?.[0]).toContain("the code accepts 1 of 1, with warnings");
+  expect(stderr.mock.calls.filter(([text]) => String(text).includes("0 becomes 500"))).toHaveLength(3);
 });
 
 test("A trial that ends early says that it has not checked the waiting work", async () => {
