@@ -147,17 +147,18 @@ const trialSchema = z.object({
   changedEntries: z.array(changedEntrySchema).optional().describe("the first few entries that the migration changes"),
   vanishedFields: z.array(vanishedFieldSchema).optional().describe("the fields that the migration takes from entries"),
   revisited: misfitsSchema.optional().describe("entries that a loop of the migration adds, and then meets"),
+  doubtsCodeInForce: z
+    .boolean()
+    .optional()
+    .describe(
+      "true: the code in force is missing, or its source files may be edited, so no comparison with it is reliable",
+    ),
   waitingWorkCheck: z
     .object({
-      compared: z
-        .boolean()
-        .describe(
-          "false: work waits, but the code in force is missing, or its source files may be edited, so changes can go unnoticed",
-        ),
       steps: z
         .boolean()
         .describe(
-          "false: that, or a migration, has prevented the check of the calls' steps. It never covers the time of a migration",
+          "false: a migration, or doubt about the code in force, has prevented the check of the calls' steps. It never covers the time of a migration",
         ),
     })
     .optional()

@@ -17,6 +17,7 @@ import type { NodeContext } from "./proposalSafetyChecks.ts";
 import { readPackedFile } from "./codeConsent.ts";
 import { type ClauseChanges, buildProposedClauses } from "./proposedClauses.ts";
 import { buildProposedProducerSet, type SetChanges } from "./proposedProducerSet.ts";
+import { UNTRIED_HINT } from "./safetyConcern.ts";
 
 export interface RequestedChanges extends SetChanges, ClauseChanges {
   /** Path of the packed application to propose. */
@@ -172,7 +173,7 @@ function buildCodeFields(
   if (terms.code !== undefined && !isIsolated && wanted.force !== true)
     refuse(
       `it is different code with the same version ${version}, so new nodes would need both files`,
-      "Run cairn freeze before you make the change, or override with --force",
+      `Run cairn freeze before you make the change, or override with --force\n${UNTRIED_HINT}`,
     );
   return fields;
 }

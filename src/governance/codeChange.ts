@@ -13,6 +13,7 @@ import { Failure } from "../system/failure.ts";
 import { toPrintable } from "../system/displayText.ts";
 import { type DifferenceSummary, diffUpgradeFiles, summarizeDifference } from "./packedDifference.ts";
 import { compareSources, listsWholeType, type SourceComparison } from "./sourceComparison.ts";
+import { UNTRIED_HINT } from "./safetyConcern.ts";
 
 export const NAME_KINDS = ["operations", "queries", "collections"] as const;
 type NameKind = (typeof NAME_KINDS)[number];
@@ -80,7 +81,7 @@ export function computeCodeChange(
   if (mistakes.length > 0 && !force)
     throw new Failure(
       "refused",
-      mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`).join("\n"),
+      [...mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`), UNTRIED_HINT].join("\n"),
     );
   const hasBegun = current?.version === version && version <= (serving ?? version);
   const migrationWarnings = hasBegun ? checkBegunMigration(current, proposed, before, after) : [];

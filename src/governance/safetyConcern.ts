@@ -66,6 +66,9 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   CUT_OFF: "notice",
 };
 
+/** Ends a refusal of code that comes before its trial. */
+export const UNTRIED_HINT = "The code has not been tried yet, and --force signs whatever its trial finds";
+
 /**
  * Whether a concern forbids signing the proposal.
  * @param force whether the operator overrides unsafe concerns

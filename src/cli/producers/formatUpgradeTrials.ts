@@ -43,7 +43,7 @@ export function describeUpgradeTrials(subject: string, trials: readonly NodeTria
     ...lateRepetitions.map((each) => toPrintable(describeLateRepetition(each))),
     failedCalls && describeAcceptedCalls("Failed calls and jobs", failedCalls),
     requests && describeAffectedRequests(requests, requestInputs?.ending.count ?? 0),
-    requestInputs && !requests && describeAcceptedRequests(requestInputs),
+    requestInputs && !requests && !complete[0]?.doubtsCodeInForce && describeAcceptedRequests(requestInputs),
     ...new Set(trials.map(describeUncheckedWork)),
   ].filter((line) => typeof line === "string");
 }
@@ -68,8 +68,8 @@ export function listTrialWarnings(subject: string, trials: readonly NodeTrialRes
   const keepInputs = "If that is not intended, let the schema read these inputs as before.";
   return [
     ...trials.flatMap(({ node, trial }) =>
-      trial?.waitingWorkCheck?.compared === false
-        ? `${node} cannot tell whether ${subject} changes the waiting calls, jobs and requests: ` +
+      trial?.doubtsCodeInForce
+        ? `${node} cannot tell whether ${subject} reads the stored entries and the waiting work as before: ` +
           "the code in force is missing, or its source files may be edited"
         : [],
     ),
@@ -152,6 +152,9 @@ function describeEntryCheck({ node, trial }: NodeTrialResult): string[] {
       ? []
       : [`Not checked by ${node}: the stored entries. Its release is 0.6.0 or older.`];
   const { collections, withoutSchema, unchecked, earlierMisfits } = trial.entryCheck;
+  const earlier = trial.doubtsCodeInForce
+    ? "The new code may be the cause of these faults"
+    : "These faults exist under the code in force, too";
   const checked = collections.filter(({ entries, schema, indexes }) => entries > 0 && (schema || indexes.length > 0));
   return [
     checked.length > 0 &&
@@ -159,7 +162,7 @@ function describeEntryCheck({ node, trial }: NodeTrialResult): string[] {
     withoutSchema.length > 0 &&
       `Not checked, for lack of a schema: the values of ${toPrintable(withoutSchema.join(", "))}.`,
     ...unchecked.map((what) => `Not checked: ${toPrintable(what)}.`),
-    earlierMisfits.count > 0 && `These faults exist under the code in force, too:${describeMisfits(earlierMisfits)}`,
+    earlierMisfits.count > 0 && `${earlier}:${describeMisfits(earlierMisfits)}`,
   ].filter((line) => typeof line === "string");
 }
 
@@ -171,7 +174,7 @@ function describeUncheckedWork({ node, trial }: NodeTrialResult): string | undef
     const why = trial.works || trial.entryCheck ? "Its release is 0.7.0 or older" : "Its trial has ended early";
     return `Not checked by ${node}: whether waiting calls, jobs and requests keep their inputs and fit their steps. ${why}.`;
   }
-  if (trial.waitingWorkCheck.compared && !trial.waitingWorkCheck.steps)
+  if (!trial.waitingWorkCheck.steps && !trial.doubtsCodeInForce)
     return `Not checked by ${node}: the steps of the waiting calls, because a migration is under way, or calls are overdue.`;
   return (
     trial.background &&

@@ -200,19 +200,17 @@ export function runTrial(
   const codes = { application, chain, loadInForce: tryLoadInForce, continueWith, onProgress: reportProgress };
   const hasCalls = supportsScheduledCalls(application, decided.rules);
   const outOfSteps = hasCalls ? findCallsOutOfSteps(stored, codes) : new Map<string, string>();
-  const work = {
-    ...(hasCalls && checkScheduledCalls(comparison, outOfSteps)),
-    ...(requestInputs && { requestInputs }),
-  };
-  const compared = Object.keys(work).length === 0 || (tryLoadInForce() !== undefined && mayBeEdited?.() !== true);
+  const doubtsCodeInForce = tryLoadInForce() === undefined || mayBeEdited?.() === true;
   const found = {
     ...report,
     ...(background && { background: background.value }),
     entryCheck,
     ...(changedEntries.length > 0 && { changedEntries }),
     ...(vanishedFields.length > 0 && { vanishedFields }),
-    waitingWorkCheck: { compared, steps: compared && outOfSteps !== undefined },
-    ...work,
+    ...(doubtsCodeInForce && { doubtsCodeInForce }),
+    waitingWorkCheck: { steps: !doubtsCodeInForce && outOfSteps !== undefined },
+    ...(hasCalls && checkScheduledCalls(comparison, outOfSteps)),
+    ...(requestInputs && { requestInputs }),
   };
   const { count, examples } = entryCheck.misfits;
   if (count === 0) return found;

@@ -47,9 +47,9 @@ test("Edited sources do not pass for the code in force, and a refusal before the
   expect(cairn("code install net/node0 same.cairn")).toMatchObject({ status: 0 });
   const tryAtNode = async () =>
     (await fetch(`${producer.url}/v1/upgrade/trial?code=${code}`, { method: "POST" })).json();
-  expect(await tryAtNode()).toMatchObject({ waitingWorkCheck: { compared: true } });
+  expect(await tryAtNode()).toMatchObject({ waitingWorkCheck: { steps: true } });
   writeSource("define(500)");
-  expect(await tryAtNode()).toMatchObject({ works: true, waitingWorkCheck: { compared: false } });
+  expect(await tryAtNode()).toMatchObject({ works: true, doubtsCodeInForce: true });
   expect(cairn("code try --from net/node0 --strict")).toMatchObject({
     status: 1,
     stderr: expect.stringContaining(doubt),

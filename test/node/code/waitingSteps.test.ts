@@ -112,16 +112,17 @@ test("The findings are those of the node with the newest state", () => {
   expect(describeUpgradeTrials("it", trials).join()).toContain("accepts 2 of 2");
 });
 
-test("A trial without the code in force warns of that, if any work waits", () => {
-  const warn = (...plans: Plan[]) =>
-    listTrialWarnings("it", [{ node: "a", trial: tryCode(first, fixed, schedule(plans).state, { lacksCode: true }) }]);
-  expect(warn(["a", "pay", 1, STEPS])).toEqual([
-    expect.stringMatching(/^a cannot tell .* the code in force is missing/),
-  ]);
-  expect(warn()).toEqual([]);
-  const trial = tryCode(first, fixed, schedule([["tight", "pay", LONG, STEPS]]).state, { lacksCode: true });
-  expect(trial.waitingWorkCheck).toEqual({ compared: false, steps: false });
-  expect(describeUpgradeTrials("it", [{ node: "a", trial }]).join()).not.toContain("migration");
+test("A trial without the code in force warns of that, and claims no comparison with it", () => {
+  const tried = tryCode(first, fixed, schedule([["tight", "pay", LONG, STEPS]]).state, { lacksCode: true });
+  expect(tried.waitingWorkCheck).toEqual({ steps: false });
+  const none = { count: 0, examples: [] };
+  const requestInputs = { count: 1, ending: none, changed: none };
+  const entryCheck = { ...tried.entryCheck, earlierMisfits: { count: 1, examples: ["a"] } };
+  const trials = [{ node: "a", trial: { ...tried, requestInputs, entryCheck } }];
+  expect(listTrialWarnings("it", trials)).toEqual([expect.stringMatching(/^a cannot tell .* is missing/)]);
+  const report = describeUpgradeTrials("it", trials).join();
+  expect(report).toContain("The new code may be the cause of these faults");
+  expect(report).not.toMatch(/migration|as before/);
 });
 
 test("A node that has had no other code to run is not taken for an old one", () => {
