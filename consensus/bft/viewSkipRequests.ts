@@ -16,13 +16,18 @@ export const VIEW_REQUEST_ID = 0;
 const INITIAL_BACKOFF_MS = 10_000;
 
 export class ViewSkipRequests {
-  /** Highest view that was requested and granted. */
-  #highestGranted = 0;
+  /** The granted request for the highest view. */
+  #highest = { producer: "", view: 0 };
   readonly #granted = new BoundedMap<string, { readonly at: number; readonly pauseMs: number }>(2 * PRODUCERS_MAX);
 
   /** Whether a producer waits for a view above this one. */
   hasRequestAbove(view: number): boolean {
-    return this.#highestGranted > view;
+    return this.#highest.view > view;
+  }
+
+  /** Whether this producer has been granted a view above this one. */
+  waitsAbove(producer: string, view: number): boolean {
+    return this.#highest.producer === producer && this.hasRequestAbove(view);
   }
 
   /**
@@ -32,12 +37,12 @@ export class ViewSkipRequests {
    * @returns whether the request was granted
    */
   tryGrant(producer: string, wanted: number, view: number, faults: number, now: number): boolean {
-    if (wanted <= Math.max(view, this.#highestGranted) || wanted > view + 2 * (faults + 2)) return false;
+    if (wanted <= Math.max(view, this.#highest.view) || wanted > view + 2 * (faults + 2)) return false;
     const last = this.#granted.get(producer);
     // Where no fault is tolerated, the requester could stop the chain anyway, and the chain waits for its request.
     if (faults > 0 && last !== undefined && now < last.at + last.pauseMs) return false;
     this.#granted.setNewest(producer, { at: now, pauseMs: last === undefined ? INITIAL_BACKOFF_MS : 2 * last.pauseMs });
-    this.#highestGranted = wanted;
+    this.#highest = { producer, view: wanted };
     return true;
   }
 }

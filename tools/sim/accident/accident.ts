@@ -11,6 +11,8 @@ import { TwoHistoriesOracle } from "../oracles/twoHistories.ts";
 import { awaitQuiescence, checkCommitAfterIdle, runAndCollectResult, type SimulationResult } from "../run.ts";
 import { Cluster } from "../scenarios/cluster.ts";
 import { CLOCK_SYNC_MS } from "../simulation.ts";
+import { makeSizedPayload } from "../workload.ts";
+import { countChargedOperations } from "../world/application.ts";
 import type { SimulatedNode } from "../world/simulatedNode.ts";
 import { ACCIDENT, type AccidentPlan, type ClockJump, type ProducerChange } from "./plan.ts";
 
@@ -28,6 +30,8 @@ const RESUME_MS = 45_000;
 const PROMISED_MS = { continues: 60_000, restored: 10_000 };
 /** Time for which clients write to a chain that may have forked, before and after a restart of its producers, ms. */
 const FORKED_MS = 5_000;
+/** A node averages the speed of its machine over about a hundred operations. */
+const SLOW_WRITES = { rounds: 10, each: 10 };
 
 /** Runs a plan. The result is deterministic. */
 export function runAccident(plan: AccidentPlan, print?: (line: string) => void): AccidentResult {
@@ -63,6 +67,7 @@ class AccidentRun {
       workload: { ...DEFAULT_WORKLOAD, transactionsPerSecond },
       syncLimits: "default",
       backsUp: true,
+      costs: plan.slowness > 1,
       listener: this.#oracle,
       ...(print && { print }),
     });
@@ -163,6 +168,7 @@ class AccidentRun {
     const { cluster } = this;
     const { simulation } = cluster;
     const { producers, engine, confirmsAtOnce, mishaps } = this.#plan;
+    if (this.#plan.slowness > 1) this.#runSlowly();
     // The blocks of an only producer survive only if a follower has them.
     if (producers === 1) {
       simulation.endWorkload();
@@ -195,6 +201,34 @@ class AccidentRun {
     cluster.runUntil("a producer that has forgotten votes again", () => this.#producers.every(votes), RESUME_MS);
     this.#awaitCommit(Math.min(RESUME_MS, promisedAt - simulation.nowMs));
     this.#setLoss(0);
+    if (this.#plan.slowness > 1) this.#restartProducers();
+  }
+
+  /** Lets the producers measure a slow speed of their machines, by writes of one operation each. */
+  #runSlowly(): void {
+    const { cluster } = this;
+    const { simulation } = cluster;
+    const { workload } = simulation;
+    const node = cluster.node(0);
+    let bytes = 0;
+    while (countChargedOperations(makeSizedPayload(bytes)) > 1) bytes++;
+    simulation.endWorkload();
+    simulation.run(awaitQuiescence(simulation));
+    for (const index of this.#producers) cluster.node(index).slowness = this.#plan.slowness;
+    for (let round = 0; round < SLOW_WRITES.rounds; round++) {
+      const make = (): Uint8Array => workload.makeSignedTransaction(node, makeSizedPayload(bytes), 0);
+      const ids = workload.submit(node, Array.from({ length: SLOW_WRITES.each }, make));
+      const isDone = (): boolean => ids.every((id) => cluster.findTransactionPosition(id) !== undefined);
+      cluster.runUntil("slow machines commit transactions", isDone, RESUME_MS);
+    }
+    for (const index of this.#producers) cluster.node(index).slowness = 1;
+    simulation.beginWorkload();
+  }
+
+  /** Lets the producers forget the slow time, which also stretches the intervals at which they resend transactions. */
+  #restartProducers(): void {
+    for (const index of this.#producers) this.cluster.simulation.restart(index);
+    this.#awaitCommit();
   }
 
   #setLoss(loss: number): void {

@@ -61,6 +61,8 @@ export interface AccidentPlan {
   /** Whether producers that have all returned to their images upgrade the rules before they meet their followers. */
   readonly upgradesApart: boolean;
   readonly clockJump: ClockJump | undefined;
+  /** Factor by which the producers' machines are slower just before each loss. That lengthens the deadlines of BFT. */
+  readonly slowness: number;
   readonly mishaps: Mishaps;
   readonly change: ProducerChange | undefined;
 }
@@ -75,6 +77,7 @@ export function drawAccidentPlan(seed: number, engine: EngineName): AccidentPlan
   const kind = producers === 1 && drawn === "oldImage" ? "oldImages" : drawn;
   // Only its operator knows that a producer is alone, and says so only if the producers never change.
   const isAlone = producers === 1 && kind === "lostDisk";
+  const rejoins = producers > 1 && kind !== "oldImages";
   const plan: AccidentPlan = {
     seed,
     engine,
@@ -91,10 +94,11 @@ export function drawAccidentPlan(seed: number, engine: EngineName): AccidentPlan
     upgradesApart: random.chance(0.4) && kind === "oldImages",
     clockJump: random.chance(0.5) ? drawClockJump(random) : undefined,
     mishaps: drawMishaps(random),
-    change: producers > 1 && kind !== "oldImages" ? drawChange(seed, producers) : undefined,
+    slowness: engine === "bft" && rejoins ? SeededRandom.createNamedStream(seed, "slow time").pick([1, 50]) : 1,
+    change: rejoins ? drawChange(seed, producers) : undefined,
   };
-  // A jump or a long outage makes a run much longer, so its load is light.
-  const isLong = plan.clockJump !== undefined || plan.mishaps.longerMs > 0;
+  // A jump, a long outage or a slow time makes a run much longer, so its load is light.
+  const isLong = plan.clockJump !== undefined || plan.mishaps.longerMs > 0 || plan.slowness > 1;
   return isLong ? { ...plan, transactionsPerSecond: random.pick([2, 5]) } : plan;
 }
 

@@ -17,7 +17,7 @@ const NO_MISHAPS = { loss: 0, pauseMs: 0, longerMs: 0, restarts: 0, restartsAtRe
 
 function run(engine: EngineName, given: Partial<AccidentPlan>) {
   const calm = { followers: 1, latencyMs: 5, transactionsPerSecond: 2, restarts: 0, upgrades: false, apartMs: 0 };
-  const plain = { upgradesApart: false, clockJump: undefined, mishaps: NO_MISHAPS, change: undefined };
+  const plain = { upgradesApart: false, clockJump: undefined, slowness: 1, mishaps: NO_MISHAPS, change: undefined };
   const { violation, accident } = runAccident({ ...drawAccidentPlan(1, engine), ...calm, ...plain, ...given });
   expect(violation).toBeUndefined();
   return accident;

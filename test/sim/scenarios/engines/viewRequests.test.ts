@@ -5,7 +5,9 @@ import { VIEW_REQUEST_ID } from "../../../../consensus/bft/viewSkipRequests.ts";
 import { decodePayload } from "../../../../consensus/replica/protocols.ts";
 import { decodeEnvelope } from "../../../../net/transport/envelope.ts";
 import { ViewSkipRequests } from "../../../../consensus/bft/viewSkipRequests.ts";
+import { createDeclaredCostApplication, encodeCostPayload } from "../../../../tools/sim/flood/application.ts";
 import { type Cluster, openBftCluster } from "../../../../tools/sim/scenarios/cluster.ts";
+import { countViewChanges } from "../../../fixtures/viewChanges.ts";
 
 function loseDisk(cluster: Cluster, loser: number): void {
   cluster.crash(loser);
@@ -28,6 +30,32 @@ it.each([0, 1, 2, 3])(
     cluster.crash(cluster.listOtherNodes(loser, cluster.leader)[0] as number);
     cluster.commit(loser);
     expect(cluster.head(loser).view).toBe(view);
+  },
+);
+
+/** Opens a chain whose producers have last run at a thirtieth of the nominal speed, so that a deadline is 90 s. */
+function openWithLongDeadlines(producers: number) {
+  const cluster = openBftCluster(producers, { costs: true, application: createDeclaredCostApplication });
+  const { workload, nodes } = cluster.simulation;
+  const write = (at: number, execute: number, boundMs: number): void => {
+    const payload = encodeCostPayload({ check: 1, execute });
+    const [id] = workload.submit(cluster.node(at), [workload.makeSignedTransaction(cluster.node(at), payload, 0)]);
+    cluster.runUntil("a write commits", () => cluster.findTransactionPosition(id) !== undefined, boundMs);
+  };
+  for (const node of nodes) node.slowness = 30;
+  write(0, 10_000_000, 30_000);
+  cluster.advance(5_000);
+  for (const node of nodes) node.slowness = 1;
+  return { cluster, write };
+}
+
+it.each([2, 3, 4].flatMap((producers) => [0, 1, 2].slice(0, producers).map((loser) => [producers, loser])))(
+  "Of %i producers with long deadlines, none waits for a turn that cannot commit without producer %i",
+  (producers, loser) => {
+    const { cluster, write } = openWithLongDeadlines(producers);
+    loseDisk(cluster, loser);
+    cluster.runUntil("it votes again", () => cluster.status(loser).engine.status !== "recovering", 5_000);
+    write(loser, 1, 1_000);
   },
 );
 
@@ -68,6 +96,20 @@ it("A Byzantine producer that asks for later views all the time gets ever fewer 
   expect(viewsIn(38, 6)).toBeLessThanOrEqual(3 * 7);
   expect(viewsIn(28, 6)).toBe(0);
   cluster.commit(0);
+});
+
+it("A request for a later view makes no turn fail but the requester's own, where a fault is tolerated", () => {
+  const cluster = openBftCluster(4);
+  const { view } = cluster.status(0).engine;
+  const byzantine = cluster.replaceWithScriptedPeer((view + 3) % 4);
+  const viewChanges = countViewChanges(cluster);
+  const content = { view: view + 2, irreversibleHeight: 0, question: VIEW_REQUEST_ID };
+  for (const to of cluster.up) {
+    byzantine.connect(to);
+    byzantine.sendSignedMessage(to, { kind: "summary", content });
+  }
+  cluster.advance(2_000);
+  expect([cluster.head(cluster.leader).view, viewChanges()]).toEqual([view + 2, 0]);
 });
 
 it("Requests for a later view are granted without a pause only where no fault is tolerated", () => {
