@@ -70,7 +70,8 @@ export function listTrialWarnings(subject: string, trials: readonly NodeTrialRes
     ...trials.flatMap(({ node, trial }) =>
       trial?.doubtsCodeInForce
         ? `${node} cannot tell whether ${subject} reads the stored entries and the waiting work as before: ` +
-          "the code in force is missing, or its source files may be edited"
+          "the code in force is missing, or its source files may be edited\n" +
+          "Compare the schemas and their defaults by hand. Code that the chain has adopted as a packed file cannot be edited."
         : [],
     ),
     ...warn(
