@@ -101,11 +101,11 @@ function commandThatHelps() {
   if (existsSync(here("../package-lock.json"))) return "npm ci";
   const ofNpx = packagesOfNpx();
   if (ofNpx !== undefined) {
-    const packages = ["node@24", ...ofNpx].map((name) => `--package ${name}`);
+    const packages = ["node@26", ...ofNpx].map((name) => `--package ${name}`);
     return ["npx", ...packages, "cairn", ...process.argv.slice(2)].join(" ");
   }
   const isOfProject = existsSync(here("../../../package.json"));
-  return isOfProject ? "npm install node@24" : `npm install --prefix "${here(OWN_NODE)}" node@24`;
+  return isOfProject ? "npm install node@26" : `npm install --prefix "${here(OWN_NODE)}" node@26`;
 }
 
 /** @param {readonly number[]} least */

@@ -6,7 +6,7 @@
 //  1. better-sqlite3 has prebuilt binaries and says `gypfile: false`. npm drops that from the lock, so `npm ci` would
 //     run node-gyp, and fail without Python and a compiler. The lock of a user's project would lack it, too. So the
 //     package has a copy of better-sqlite3 (`bundleDependencies`), whose package.json npm reads.
-//  2. `allowScripts` in package.json says which install scripts may run: the one of `node`, which fetches Node 24, and
+//  2. `allowScripts` in package.json says which install scripts may run: the one of `node`, which fetches Node 26, and
 //     not the implied node-gyp script of better-sqlite3.
 //  3. Linters list one optional package per platform, and not every registry has all of them. npm leaves missing ones
 //     out of the lock, and then npm 11 refuses it (EUSAGE). A stub entry helps, which `os` and `cpu` exclude everywhere
@@ -20,7 +20,7 @@ import { join } from "node:path";
 
 const PREBUILT = ["better-sqlite3"];
 const ALLOW_SCRIPTS = { "better-sqlite3": false, node: true };
-const NODE_MAJOR = 24;
+const NODE_MAJOR = 26;
 const SAMPLES_LOCK = "test/runtime/packages/package-lock.json";
 
 const OS = ["aix", "android", "darwin", "freebsd", "linux", "netbsd", "openbsd", "openharmony", "sunos", "win32"];

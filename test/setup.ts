@@ -1,5 +1,5 @@
 /** Vitest runs this before each test file. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeEach } from "vitest";
 import "./fixtures/byteEquality.ts";
 import { startCpuTimer } from "./fixtures/cpuTime.ts";

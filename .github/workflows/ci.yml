@@ -20,7 +20,7 @@ jobs:
         shard: [checks, unit, sweeps, sim, io, built]
     # Some tests mount a small disk and need Debian's packages, so they run as root in Debian.
     container:
-      image: node:24-trixie
+      image: node:26-trixie
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
@@ -42,7 +42,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npx vitest run test/e2e/package/portable.test.ts
       - run: node bin/cairn.js new ../desk

@@ -19,7 +19,7 @@ jobs:
         part: [raft, vsr, bft, mutations, searches, tests, soaks, everything]
     # Some tests and soaks mount a small disk or make network namespaces, so they run as root in Debian.
     container:
-      image: node:24-trixie
+      image: node:26-trixie
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4

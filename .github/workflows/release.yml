@@ -19,7 +19,7 @@ jobs:
         command: [.ci/run, .ci/run release]
     # Some tests mount a small disk and need Debian's packages, so they run as root in Debian.
     container:
-      image: node:24-trixie
+      image: node:26-trixie
       options: --init --privileged
     steps:
       - uses: actions/checkout@v4
@@ -37,7 +37,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - name: Compare the tag with the version
         run: test "$GITHUB_REF_NAME" = "v$(node -p 'require("./package.json").version')"
       - run: npm ci
@@ -54,7 +54,7 @@ jobs:
           path: "*.tgz"
 
   # Each package has a job of its own, so a failed one can be repeated alone. There is no secret: npm trusts this file by
-  # its name (trusted publishing), which needs npm 11.5.1, as the latest Node.js 24 has it.
+  # its name (trusted publishing), which needs npm 11.5.1, as Node.js 26 has it.
   publish:
     needs: pack
     runs-on: ubuntu-latest
@@ -68,7 +68,7 @@ jobs:
     steps:
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
           check-latest: true
       - uses: actions/download-artifact@v4
         with:

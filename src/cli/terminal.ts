@@ -98,13 +98,17 @@ export function ignoreOutputErrors(): void {
 export function stopWhenPipesClose(stop: () => void): void {
   let isRead = true;
   const onClosed = (stream: NodeJS.WriteStream, then: () => void): void => {
-    stream.on("error", (error) => void (getSystemErrorCode(error) === "EPIPE" && then()));
+    stream.on("error", (error) => {
+      if (getSystemErrorCode(error) === "EPIPE") then();
+    });
   };
   onClosed(process.stdout, () => {
     if (isRead) printError(`nothing reads standard output any more; to end the command: kill ${process.pid}`);
     isRead = false;
   });
-  onClosed(process.stderr, () => void (isRead || stop()));
+  onClosed(process.stderr, () => {
+    if (!isRead) stop();
+  });
 }
 
 function onOutputError(error: Error): void {

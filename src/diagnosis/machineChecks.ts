@@ -22,7 +22,7 @@ export function checkNodeJsVersion(version: string): Finding {
   const message = `Node.js ${version}`;
   // Warn about odd-numbered Node.js releases, which are supported for only half a year.
   if (Number.parseInt(version) % 2 === 0) return { check: "node", severity: "ok", message };
-  const action = "Use Node.js 24: odd-numbered releases soon stop getting security fixes.";
+  const action = "Use Node.js 26: odd-numbered releases soon stop getting security fixes.";
   return { check: "node", severity: "warning", message, action };
 }
 

@@ -196,7 +196,9 @@ export async function findReachableNodes(
     {
       onLinkUp: (peer) => void found.add(peer),
       // Count a node that refuses the connection as reachable, because the refusal shows that it is running.
-      onRefused: (peer, reason) => void (peer !== undefined && !INCONCLUSIVE_REASONS.has(reason) && found.add(peer)),
+      onRefused: (peer, reason) => {
+        if (peer !== undefined && !INCONCLUSIVE_REASONS.has(reason)) found.add(peer);
+      },
       onLinkDown: () => undefined,
       onMessage: () => undefined,
       onDrained: () => undefined,

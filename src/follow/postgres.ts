@@ -184,7 +184,9 @@ export async function openPostgres(
       return {
         ...stored,
         write: (batch) => writeBatch(client, batch).catch(throwTargetError),
-        clearKeys: async ({ id }) => void (await query(CLEAR_KEYS_SQL, [id])),
+        clearKeys: async ({ id }) => {
+          await query(CLEAR_KEYS_SQL, [id]);
+        },
         openCollections: () => openCollectionTables(query),
         close,
       };

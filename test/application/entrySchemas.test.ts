@@ -8,7 +8,9 @@ const TRUSTED = { trusted: true };
 
 function defineNotes(schema: Schema) {
   return application("notes", { notes: collection(schema).index("all", () => 1) })
-    .genesis(z.any(), (value, { notes }) => void (value === null || notes.set("first", value)))
+    .genesis(z.any(), (value, { notes }) => {
+      if (value !== null) notes.set("first", value);
+    })
     .operation("put", z.object({ key: z.any(), value: z.any() }), ({ key, value }, { notes }) => notes.set(key, value));
 }
 

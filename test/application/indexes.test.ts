@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import { application, collection } from "../../src/application/index.ts";
@@ -45,7 +45,7 @@ describe("indexes", () => {
     expect(() => by("state", undefined as never)).toThrow("not undefined");
   });
 
-  it("Indexes, ranges and numbers equal those of a plain list, whatever is set and deleted", () => {
+  it("Indexes, ranges and numbers equal those of a plain list, whatever is set and deleted", async () => {
     const parcel = fc.record({
       state: fc.constantFrom("new", "sent"),
       from: fc.constantFrom("", "a", "a\0", "b"),
@@ -57,7 +57,7 @@ describe("indexes", () => {
       { after: fc.nat(40), from: fc.nat(40), before: fc.nat(40), limit: fc.nat(40), reverse: fc.boolean() },
       { requiredKeys: [] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 100, size: "max" }), range, (changes, range) => {
         const { state } = testChain(post);
         const model = new Map<number, Parcel>();

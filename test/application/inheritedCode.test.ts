@@ -131,7 +131,7 @@ test("Policies, admit, queries and jobs are checked in each way of reading, unle
       const [[entry], [version]] = [rows.by("all").entries(), rows.history("a")];
       return [...rows.values(), entry?.[1], version?.value, rows.asOf("a", { height: 0 })][way].cents;
     })
-    .job("sum", z.null(), { over: (_, { rows }) => rows.by("all"), each: ([, row]) => void row.cents })
+    .job("sum", z.null(), { over: (_, { rows }) => rows.by("all"), each: ([, row]) => void Number(row.cents) })
     .operation("start", z.null(), (_, { sum }) => sum.start("all", null));
   const organisations = { north: { title: "North", admins: { ann: keyOf("ann"), bob: keyOf("bob") } } };
   const upgrade = () => first.nextVersion(declare(), { rows: move });

@@ -1,5 +1,5 @@
 /** A fingerprint must tell every two outputs of one input apart, and must not depend on how the input was compared. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { findDifferences } from "../../src/application/inputDifferences.ts";
@@ -19,7 +19,7 @@ const SHAPES = [
   ["record", RECORD, (each: object[]) => Object.fromEntries(each.entries())],
 ] as const;
 
-test.each(SHAPES)("Another value in one element of a %s gives another fingerprint", (_, json, wrap) => {
+test.each(SHAPES)("Another value in one element of a %s gives another fingerprint", async (_, json, wrap) => {
   const declaration = toDeclaration(json);
   const toPrint = (input: object[], output: object[], isShared = false) =>
     toFingerprint(declaration, findDifferences(wrap(input), wrap(output), declaration.top, isShared), 0);
@@ -36,7 +36,7 @@ test.each(SHAPES)("Another value in one element of a %s gives another fingerprin
       expect(toPrint(input, output, true)).toBe(toPrint(input, structuredClone(output)));
     },
   );
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test.each(SHAPES)("All ways to add or change a field in a %s have different fingerprints", (_, json, wrap) => {

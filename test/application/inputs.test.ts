@@ -127,7 +127,9 @@ it("A strict application executes a block with an unknown field as before", () =
 
 describe("testChain behaves as a node does", () => {
   const permits = application("permits", { permits: collection<number>() })
-    .admit((_, __, { author }) => void (author === keyOf("ann") || fail("STRANGER", "only ann")))
+    .admit((_, __, { author }) => {
+      if (author !== keyOf("ann")) fail("STRANGER", "only ann");
+    })
     .operation("add", z.object({ id: z.string() }), ({ id }, state, { time }) => state.permits.set(id, time))
     .query("times", z.object({}), (_, __, { time, now }) => [time, now]);
 

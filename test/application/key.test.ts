@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { compareBytes, utf8 } from "../../base/bytes.ts";
 import { decodeKey, encodeKey, encodeKeyParts, type Key, encodeTextPrefix } from "../../src/application/key.ts";
@@ -28,8 +28,8 @@ function compare(a: Key, b: Key): number {
   return x.length - y.length;
 }
 
-it("decodeKey reverses encodeKey, and encoded keys sort like their values", () => {
-  fc.assert(
+it("decodeKey reverses encodeKey, and encoded keys sort like their values", async () => {
+  await fc.assert(
     fc.property(key, key, (a, b) => {
       expect(decodeKey(encodeKey(a))).toEqual(plain(a));
       const [x, y] = [encodeKey(a), encodeKey(b)];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { parseJson, parseJsonFile, parseStrictJson } from "../../src/application/parseJson.ts";
 
@@ -45,9 +45,9 @@ test.each([
   expect(parseJson(`["${number}"]`).ok).toBe(true);
 });
 
-test("Every number is kept that a program writes with as many digits as it needs, or more", () => {
+test("Every number is kept that a program writes with as many digits as it needs, or more", async () => {
   const digits = fc.integer({ min: 17, max: 60 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), digits, (value, count) => {
       for (const text of [JSON.stringify(value), value.toPrecision(count), value.toExponential(count)])
         expect(parseJson(text)).toMatchObject({ ok: true });
@@ -55,8 +55,8 @@ test("Every number is kept that a program writes with as many digits as it needs
   );
 });
 
-test("A whole number is refused exactly if it would become another one", () => {
-  fc.assert(
+test("A whole number is refused exactly if it would become another one", async () => {
+  await fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: 2n ** 69n }), (value) => {
       const kept = Number(value);
       const isSame = BigInt(kept) === value || JSON.stringify(kept) === String(value);
@@ -65,9 +65,9 @@ test("A whole number is refused exactly if it would become another one", () => {
   );
 });
 
-test("Texts and files give the value that they have, and are refused if any part would be misread", () => {
+test("Texts and files give the value that they have, and are refused if any part would be misread", async () => {
   const misread = fc.constantFrom("9007199254740993", "1e999", '{"a":1,"\\u0061":2}');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.json({ maxDepth: 4 }), misread, (text, part) => {
       expect(parseStrictJson(text)).toEqual({ ok: true, value: JSON.parse(text) });
       expect(parseJsonFile(text)).toEqual(JSON.parse(text));

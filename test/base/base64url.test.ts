@@ -1,12 +1,12 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, expect, test, vi } from "vitest";
 import { fromBase64Url, toBase64Url } from "../../base/base64url.ts";
 
 afterEach(() => vi.unstubAllGlobals());
 
-test("Base64url gives the same result without Buffer, as in a web page", () => {
+test("Base64url gives the same result without Buffer, as in a web page", async () => {
   const { Buffer } = globalThis;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.string({ maxLength: 9 }), (bytes, text) => {
       const known = Buffer.from(bytes).toString("base64url");
       const valid = Buffer.from(text, "base64url").toString("base64url") === text;

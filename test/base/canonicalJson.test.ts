@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { toCanonicalJson } from "../../base/canonicalJson.ts";
@@ -77,14 +77,14 @@ describe("canonical JSON (RFC 8785)", () => {
     expect(textOf(value)).toBe(`{"__proto__":{"b":1},"constructor":1}`);
   });
 
-  it("The text is the same for any order of members, and parses back to the value", () => {
+  it("The text is the same for any order of members, and parses back to the value", async () => {
     const shuffled = (value: unknown): unknown => {
       if (Array.isArray(value)) return value.map(shuffled);
       if (typeof value !== "object" || value === null) return value;
       const entries = Object.entries(value).reverse();
       return Object.fromEntries(entries.map(([name, member]) => [name, shuffled(member)]));
     };
-    fc.assert(
+    await fc.assert(
       fc.property(json, (value) => {
         const canonical = textOf(value);
         expect(textOf(shuffled(value))).toBe(canonical);

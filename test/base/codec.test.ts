@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import protobuf from "protobufjs";
 import { describe, expect, it } from "vitest";
 import { concatBytes, equalBytes, toHex } from "../../base/bytes.ts";
@@ -90,8 +90,8 @@ function isStrict<T>(definition: Message<T>, encoding: Uint8Array): void {
 }
 
 describe("the codec", () => {
-  it("A decoded message equals the encoded one", () => {
-    fc.assert(
+  it("A decoded message equals the encoded one", async () => {
+    await fc.assert(
       fc.property(everythingValue, (value) => {
         expect(plain(decoded(everything, everything.encode(value)))).toEqual(plain(value));
       }),
@@ -99,7 +99,7 @@ describe("the codec", () => {
     );
   });
 
-  it("The encoding is the same as that of protobufjs", () => {
+  it("The encoding is the same as that of protobufjs", async () => {
     const type = reference.lookupType("Everything");
     const withoutDefaults = (value: object): object =>
       Object.fromEntries(
@@ -108,7 +108,7 @@ describe("the codec", () => {
           return !(item === 0 || item === false || item === "" || (item instanceof Uint8Array && item.length === 0));
         }),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(everythingValue, (value) => {
         const theirs = type.create({
           ...withoutDefaults(value),
@@ -145,8 +145,8 @@ describe("the codec", () => {
 });
 
 describe("strictness of the codec", () => {
-  it("A message with a changed, inserted or removed byte is refused, or it is the encoding of another message", () => {
-    for (const value of fc.sample(everythingValue, cases(12))) {
+  it("A message with a changed, inserted or removed byte is refused, or it is the encoding of another message", async () => {
+    for (const value of await fc.sample(everythingValue, cases(12))) {
       const encoding = everything.encode(value);
       for (let at = 0; at <= encoding.length; at++) {
         const before = encoding.subarray(0, at);
@@ -166,7 +166,7 @@ describe("strictness of the codec", () => {
     }
   });
 
-  it("Random bytes and random fields never throw, and never decode as a second encoding of a message", () => {
+  it("Random bytes and random fields never throw, and never decode as a second encoding of a message", async () => {
     const field = fc
       .tuple(fc.constantFrom(0x08, 0x10, 0x1a, 0x22, 0x2a, 0x32, 0x3a, 0x40, 0x4a, 0x52, 0x7a), byteStrings(12))
       .map(([tag, content]) => concatBytes(Uint8Array.of(tag, content.length), content));
@@ -179,7 +179,7 @@ describe("strictness of the codec", () => {
       inner: optional(nested(5, inner)),
       list: repeated(nested(6, inner), 2),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(byteStrings(60), fields), (encoding) => {
         isStrict(loose, encoding);
         isStrict(everything, encoding);

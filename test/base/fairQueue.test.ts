@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { FairQueue } from "../../base/fairQueue.ts";
 
@@ -19,7 +19,7 @@ function openBusy(costs: readonly number[], quantum: number) {
   return queue;
 }
 
-it("Busy flows get the same work, to within a quantum and one entry", () => {
+it("Busy flows get the same work, to within a quantum and one entry", async () => {
   const property = fc.property(COSTS, QUANTA, (costs, quantum) => {
     const queue = openBusy(costs, quantum);
     const used = costs.map(() => 0);
@@ -29,10 +29,10 @@ it("Busy flows get the same work, to within a quantum and one entry", () => {
     }
     expect(Math.max(...used) - Math.min(...used)).toBeLessThanOrEqual(quantum + Math.max(...costs));
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
-it("A flow earns no credit while it is idle, and ever new flows starve no other", () => {
+it("A flow earns no credit while it is idle, and ever new flows starve no other", async () => {
   const property = fc.property(fc.nat(150), QUANTA, fc.boolean(), (before, quantum, isEverNew) => {
     const queue = openBusy([50], quantum);
     for (let n = 0; n < before; n++) serve(queue);
@@ -44,10 +44,10 @@ it("A flow earns no credit while it is idle, and ever new flows starve no other"
     expect(served).toBeGreaterThanOrEqual(4);
     expect(served).toBeLessThanOrEqual(11);
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
-it("Within the quantum, entries leave in order of arrival, whichever were deleted, returned or passed over", () => {
+it("Within the quantum, entries leave in order of arrival, whichever were deleted, returned or passed over", async () => {
   const action = fc.constantFrom("add", "add", "delete", "return", "slow", "quick");
   const property = fc.property(fc.array(fc.tuple(action, fc.nat(3), fc.nat(9)), { size: "medium" }), (steps) => {
     const queue = new FairQueue({ quantum: 1_000, countBytes: ({ bytes }) => bytes });
@@ -71,7 +71,7 @@ it("Within the quantum, entries leave in order of arrival, whichever were delete
       expect([queue.count, queue.bytes]).toEqual([queued.length, bytes]);
     }
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
 it("A flow falls behind by no more than the greatest debt", () => {

@@ -1,8 +1,8 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { Heap } from "../../base/heap.ts";
 
-it("A heap gives its items by rank, whichever were deleted", () => {
+it("A heap gives its items by rank, whichever were deleted", async () => {
   const property = fc.property(fc.array(fc.tuple(fc.nat(50), fc.boolean()), { size: "medium" }), (drawn) => {
     const heap = new Heap();
     const items = drawn.map(([rank, isDeleted]) => ({ rank, isDeleted, index: 0 }));
@@ -12,5 +12,5 @@ it("A heap gives its items by rank, whichever were deleted", () => {
     for (; heap.first !== undefined; heap.delete(heap.first)) ranks.push(heap.first.rank);
     expect(ranks).toEqual(items.flatMap(({ rank, isDeleted }) => (isDeleted ? [] : rank)).sort((a, b) => a - b));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -1,8 +1,8 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { TokenBucket } from "../../base/tokenBucket.ts";
 
-it("A token bucket agrees with a counter that gains tokens up to the capacity", () => {
+it("A token bucket agrees with a counter that gains tokens up to the capacity", async () => {
   const step = fc.tuple(fc.nat(20), fc.integer({ min: -4, max: 6 }));
   const property = fc.property(fc.integer({ min: 1, max: 8 }), fc.array(step), (capacity, steps) => {
     let [now, tokens] = [0, capacity];
@@ -18,5 +18,5 @@ it("A token bucket agrees with a counter that gains tokens up to the capacity", 
       expect(bucket.debt).toBe(capacity - tokens);
     }
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

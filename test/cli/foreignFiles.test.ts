@@ -13,7 +13,9 @@ const root = scratchDirectory();
 const run = (line: string) => answerOf(line.split(" "), root);
 const read = (name: string): string => readFileSync(join(root, name), "utf8");
 
-beforeAll(async () => void (await run(`init node --listen ${await reserveAddress()}`)));
+beforeAll(async () => {
+  await run(`init node --listen ${await reserveAddress()}`);
+});
 
 test("An approval is not written over a key", async () => {
   const key = read("node/node.key");

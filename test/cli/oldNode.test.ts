@@ -21,7 +21,7 @@ test("Under an old Node.js, cairn says how to install a newer one for itself, an
   writeFileSync(join(command, "../../package.json"), `{ "type": "module" }`);
   const refused = cairn("status");
   expect(refused.status).toBe(2);
-  const [, folder] = /`npm install --prefix "(.*)" node@24`/.exec(refused.stderr) ?? [];
+  const [, folder] = /`npm install --prefix "(.*)" node@26`/.exec(refused.stderr) ?? [];
   expect(folder).toBe(join(prefix, "lib/cairn-node"));
 
   const own = join(folder!, "node_modules/node");

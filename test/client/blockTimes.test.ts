@@ -1,5 +1,5 @@
 /** The binary search for a block by its time. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { listGaps } from "../../chain/history/heightRanges.ts";
 import { findFirstBlockSince } from "../../src/client/blockTimes.ts";
@@ -7,7 +7,7 @@ import { findFirstBlockSince } from "../../src/client/blockTimes.ts";
 test("The search reads few blocks, none that is missing, and is exact unless the block borders on a gap", async () => {
   const height = fc.nat(200);
   await fc.assert(
-    fc.asyncProperty(height, height, height, height, fc.nat(2_100), async (newestHeight, kept, a, b, time) => {
+    fc.property(height, height, height, height, fc.nat(2_100), async (newestHeight, kept, a, b, time) => {
       const gaps = listGaps(Math.min(kept, newestHeight), [{ from: Math.min(a, b), to: Math.max(a, b) }]);
       const isMissing = (at: number) => gaps.some(({ from, to }) => from <= Math.max(1, at) && at <= to);
       const read: number[] = [];

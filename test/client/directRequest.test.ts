@@ -12,7 +12,9 @@ import { type Platform, WEB_PLATFORM } from "../../src/client/request/platform.t
 const DISPATCHER = Symbol.for("undici.globalDispatcher.1");
 
 // The first call sets the dispatcher up.
-beforeAll(async () => void (await fetch("data:,")));
+beforeAll(async () => {
+  await fetch("data:,");
+});
 
 describe.each<[string, Partial<Platform>]>([
   ["the dispatcher", {}],

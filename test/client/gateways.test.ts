@@ -1,5 +1,5 @@
 /** Every HTTP client against a gateway that answers with pages of its own, in virtual time. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { parseRetryAfterMs } from "../../base/httpSemantics.ts";
 import { download } from "../../src/cli/download.ts";
@@ -12,8 +12,8 @@ const PUT = { put: { key: "a", value: "b" } };
 const page = (status: number, headers = {}): Response => new Response("<html>", { status, headers });
 const parse = (value: string, now = START) => parseRetryAfterMs(new Headers({ "retry-after": value }), now);
 
-test("Retry-After is read in all three forms of a date", () => {
-  fc.assert(
+test("Retry-After is read in all three forms of a date", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 3e9 }), (seconds) => {
       const date = new Date(seconds * 1_000);
       const [weekday, day, month, year, time] = date.toUTCString().split(/,? /);

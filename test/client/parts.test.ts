@@ -2,7 +2,7 @@
 import { generateKeyPairSync, sign } from "node:crypto";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
 import { toHex } from "../../base/bytes.ts";
 import * as nodeHash from "../../base/hash.ts";
@@ -42,8 +42,8 @@ describe("server-sent events", () => {
     { id: "3", data: undefined },
   ];
 
-  test("The parser of server-sent events gives the same events however the text is split", () => {
-    fc.assert(
+  test("The parser of server-sent events gives the same events however the text is split", async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(fc.nat(text.length), { maxLength: 20 }), (cuts) => {
         const parser = new SseParser(100);
         const places = [0, ...cuts.sort((a, b) => a - b), text.length];
@@ -365,8 +365,8 @@ describe("time limits", () => {
 });
 
 describe("the browser's SHA-256", () => {
-  test("The browser's SHA-256 equals that of Node.js, for any bytes in any parts", () => {
-    fc.assert(
+  test("The browser's SHA-256 equals that of Node.js, for any bytes in any parts", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 4 }), (parts) => {
         const whole = Buffer.concat(parts);
         expect(browserHash.sha256Parts(parts)).toEqual(new Uint8Array(nodeHash.sha256(whole)));

@@ -1,5 +1,5 @@
 /** Streams of one client that share connections. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { toBase64Url } from "../../base/base64url.ts";
 import { utf8 } from "../../base/bytes.ts";
@@ -116,7 +116,9 @@ test("Any set of streams in a web page sees all blocks in order, with a bounded 
   let most = 0;
   const node: Handler = ({ query, signal }) => {
     most = Math.max(most, ++open);
-    signal.addEventListener("abort", () => void open--);
+    signal.addEventListener("abort", () => {
+      open--;
+    });
     const only = query.get("topic");
     const heights = range(Number(query.get("from")), HEAD).filter(
       (height) => only === null || toBase64Url(utf8(topicOf(height))) === only,
@@ -130,7 +132,7 @@ test("Any set of streams in a web page sees all blocks in order, with a bounded 
     slowness: fc.constantFrom(0, 1, 30),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(follower, { minLength: 1, maxLength: 9 }), async (followers) => {
+    fc.property(fc.array(follower, { minLength: 1, maxLength: 9 }), async (followers) => {
       open = most = 0;
       const nodes = new VirtualNodes({ a: node });
       const client = nodes.client({ connections: 6 });

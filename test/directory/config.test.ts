@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type ConfigSources, loadConfig, resolveConfig, describeSettingSource } from "../../src/directory/config.ts";
 import { formatConfigTemplate, toEnvironmentName, SETTINGS } from "../../src/directory/settings.ts";
@@ -188,8 +188,8 @@ describe("The template of config.toml", () => {
     }
   });
 
-  test("The template keeps any text of a chosen setting", () => {
-    fc.assert(
+  test("The template keeps any text of a chosen setting", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme", minLength: 1, maxLength: 10 }), (name) => {
         const loaded = resolveConfig(formatConfigTemplate({ "node.name": name }), "f", {});
         if (loaded.ok) expect(loaded.value.config.name).toBe(name);

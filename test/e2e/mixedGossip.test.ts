@@ -31,7 +31,9 @@ test(
     });
     const shape = { engine: "raft", producers: 2, followers: 0, port: await reservePorts() } as const;
     const network = await makeWith(previous, shape, ["--application", first.file]);
-    onTestFinished(async () => void (await network.stopAll("SIGKILL")));
+    onTestFinished(async () => {
+      await network.stopAll("SIGKILL");
+    });
     const [old, today] = network.nodes;
     await Promise.all([old.start(["--with-parent"], previous), today.start()]);
     await network.awaitLeader();

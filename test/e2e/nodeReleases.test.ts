@@ -1,4 +1,4 @@
-/** Nodes under the first and the last release of every line of Node.js that package.json allows. */
+/** Nodes under the first and the last release of every line of Node.js that can run Cairn. */
 // @module-tag release
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";

@@ -42,7 +42,9 @@ test.for([2, 3])(
 test("A new version of kv is in force only when the producers have voted for it", async () => {
   const earlier = withFirstKvVersion(scratchDirectory());
   const network = await makeWith(earlier, { engine: "raft", producers: 1, followers: 0, port: await reservePorts() });
-  onTestFinished(async () => void (await network.stopAll("SIGKILL")));
+  onTestFinished(async () => {
+    await network.stopAll("SIGKILL");
+  });
   const [node] = network.nodes as [NodeProcess];
   await node.start(["--with-parent"], earlier);
   await network.awaitLeader();

@@ -330,7 +330,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
         for (const sql of ["DROP TABLE IF EXISTS lots", "DELETE FROM cairn_collections"])
           await databases.query(file, sql);
       };
-      const property = fc.asyncProperty(fc.array(form, { minLength: 2, maxLength: 3 }), async (forms) => {
+      const property = fc.property(fc.array(form, { minLength: 2, maxLength: 3 }), async (forms) => {
         for (const file of [followed, fresh]) await empty(file);
         let [before, after] = [new Map(), new Map()] as Awaited<ReturnType<typeof copyVersion>>[];
         for (const [at, each] of forms.entries())
@@ -355,37 +355,31 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
 
   test.skipIf(!isThere)("Tables hold every entry that an application can have", async () => {
     let run = 0;
-    const property = fc.asyncProperty(
-      fc.array(fc.array(entry, { maxLength: 12 }), { maxLength: 4 }),
-      async (rounds) => {
-        const file = `any${run++}`;
-        const model = new Map<string, string>();
-        for (const entries of rounds) {
-          await write(file, ...entries);
-          for (const { collection, key, value } of entries) {
-            const place = `${collection} ${Buffer.from(fromBinaryString(encodeKey(key))).toString("hex")}`;
-            if (value === undefined) model.delete(place);
-            else model.set(place, canonical(value));
-          }
+    const property = fc.property(fc.array(fc.array(entry, { maxLength: 12 }), { maxLength: 4 }), async (rounds) => {
+      const file = `any${run++}`;
+      const model = new Map<string, string>();
+      for (const entries of rounds) {
+        await write(file, ...entries);
+        for (const { collection, key, value } of entries) {
+          const place = `${collection} ${Buffer.from(fromBinaryString(encodeKey(key))).toString("hex")}`;
+          if (value === undefined) model.delete(place);
+          else model.set(place, canonical(value));
         }
-        if (rounds.length === 0) return;
-        const found = new Map<string, string>();
-        for (const { collection, table_name: table } of await databases.query(
-          file,
-          "SELECT * FROM cairn_collections",
-        )) {
-          for (const row of await databases.query(file, `SELECT value, key_bytes FROM "${table as string}"`)) {
-            const value: unknown =
-              typeof row["value"] === "string" && where === "SQLite" ? JSON.parse(row["value"]) : row["value"];
-            found.set(
-              `${collection as string} ${(row["key_bytes"] as Buffer).toString("hex")}`,
-              canonical(value, original),
-            );
-          }
+      }
+      if (rounds.length === 0) return;
+      const found = new Map<string, string>();
+      for (const { collection, table_name: table } of await databases.query(file, "SELECT * FROM cairn_collections")) {
+        for (const row of await databases.query(file, `SELECT value, key_bytes FROM "${table as string}"`)) {
+          const value: unknown =
+            typeof row["value"] === "string" && where === "SQLite" ? JSON.parse(row["value"]) : row["value"];
+          found.set(
+            `${collection as string} ${(row["key_bytes"] as Buffer).toString("hex")}`,
+            canonical(value, original),
+          );
         }
-        expect(found).toEqual(model);
-      },
-    );
+      }
+      expect(found).toEqual(model);
+    });
     await fc.assert(property, { numRuns: 5, seed: 29 });
   });
 
@@ -416,7 +410,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
 
   test.skipIf(!isThere)("Transactions hold all JSON that an application accepts", async () => {
     let run = 0;
-    const property = fc.asyncProperty(fc.array(anyValue, { minLength: 1, maxLength: 20 }), async (values) => {
+    const property = fc.property(fc.array(anyValue, { minLength: 1, maxLength: 20 }), async (values) => {
       const target = await databases.open(`blocks${run}`);
       const batch = new RowBatch(target.position, false);
       const transactions = values.map((input, index) => ({

@@ -515,7 +515,9 @@ describe("Following a chain", () => {
   test("Two runs into one database write each block once", async () => {
     const chain = chainOf("a", 5_000);
     const stop = new AbortController();
-    const onEvent = ({ event }: FollowEvent): void => void (event === "caughtUp" && stop.abort());
+    const onEvent = ({ event }: FollowEvent): void => {
+      if (event === "caughtUp") stop.abort();
+    };
     const one = (): Promise<unknown> => run(nodeOf(chain), open, { once: false, signal: stop.signal, onEvent });
     await Promise.all([one(), one()]);
     expect(rows(file(), "SELECT count(*), max(height) FROM blocks")).toEqual([[5_000, 4_999]]);

@@ -31,7 +31,12 @@ describe("fuzzing (npm run fuzz)", () => {
   });
 
   test.each([
-    ["an exception", (bytes: Uint8Array) => void (bytes.length === 3 && bytes[7]!.toString())],
+    [
+      "an exception",
+      (bytes: Uint8Array) => {
+        if (bytes.length === 3) bytes[7]!.toString();
+      },
+    ],
     [
       "one wrong byte in sixteen thousand",
       (bytes: Uint8Array) => {

@@ -1,7 +1,7 @@
 /** Live queries of a real node: when they run, what is sent, and the limits. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { application, collection, fail } from "../../src/application/index.ts";
@@ -207,7 +207,7 @@ test.each([[[]], [[{ name: 1 }]], [[{ name: "row", at: "head" }]], [Array(101).f
   async (queries) => expect((await open(queries)).status).toBe(400),
 );
 
-test("A read set has every key that changes what was read, and with few reads no other", () => {
+test("A read set has every key that changes what was read, and with few reads no other", async () => {
   const key = fc.string({ unit: fc.constantFrom("\0", "a", "b", "c"), maxLength: 5 });
   const page = fc.tuple(key, fc.option(key, { nil: undefined }), fc.integer({ min: 1, max: 3 }), fc.boolean());
   const reads = fc.oneof(fc.array(fc.oneof(key, page)), fc.array(key, { minLength: 300, maxLength: 600 }));
@@ -220,7 +220,7 @@ test("A read set has every key that changes what was read, and with few reads no
         .map((each) => ({ key: each, value: Uint8Array.of(1) }));
     },
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(key), reads, key, (keys, asked, changed) => {
       const readFrom = (state: ReturnType<ReadSet["trackReads"]>) =>
         JSON.stringify(asked.map((each) => (typeof each === "string" ? state.get(each) : state.range(...each))));

@@ -55,7 +55,7 @@ test("Every relative link in the packed pages leads to a packed file, and so do 
 test(`npx ${underOldest} makes a project that has a copy of the same tarball`, limit, async () => {
   const home = new Shell(installDirectory());
   const command = await home.run(
-    `npx --yes --package node@24 --package '${tarball}' -c 'cairn new tickets --no-install >&2 && command -v cairn'`,
+    `npx --yes --package node@26 --package '${tarball}' -c 'cairn new tickets --no-install >&2 && command -v cairn'`,
   );
   // npx keeps an installation for each path of a tarball, and this path never comes again.
   const cached = /^.*\/_npx\/\w+(?=\/node_modules\/)/.exec(command)?.[0];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { StateAccess } from "../../chain/execution/application.ts";
 import { equalBytes, fromUtf8, toBinaryString, toHex, utf8 } from "../../base/bytes.ts";
@@ -143,14 +143,14 @@ describe("kv execution", () => {
     expect(state.writes).toBe(0);
   });
 
-  it("The application does the same as a simple model for random transactions", () => {
+  it("The application does the same as a simple model for random transactions", async () => {
     const few = fc.constantFrom("a", "b", "c");
     const step = fc.oneof(
       fc.tuple(few, fc.string()).map(([key, value]) => put(key, value)),
       few.map(deletion),
       fc.tuple(few, fc.nat(12), fc.string()).map(([key, version, value]) => cas(key, version, value)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(step, { minLength: 1, maxLength: 4 }), { maxLength: 12 }), (transactions) => {
         const state = new TestState();
         let model = new Map<string, { version: number; value: string }>();
@@ -237,8 +237,8 @@ describe("kv genesis", () => {
 });
 
 describe("kv payload encoding", () => {
-  it("Operations are decoded as they were encoded", () => {
-    fc.assert(
+  it("Operations are decoded as they were encoded", async () => {
+    await fc.assert(
       fc.property(operations, (list) => {
         expect(plain(decode(encodeKvPayload(list)))).toEqual(plain(list));
       }),
@@ -253,7 +253,7 @@ describe("kv payload encoding", () => {
     );
   });
 
-  it("A changed payload is refused, or is the only encoding of its content", () => {
+  it("A changed payload is refused, or is the only encoding of its content", async () => {
     const isStrict = (payload: Uint8Array): void => {
       const decoded = decodeKvPayload(payload);
       if (decoded.ok && !equalBytes(encodeKvPayload(decoded.value), payload)) {
@@ -261,7 +261,7 @@ describe("kv payload encoding", () => {
       }
     };
     const long = [put("key", "v".repeat(200)), put("k".repeat(130), "v".repeat(20_000)), put("a", "")];
-    const samples = [...long.map((one) => [one]), ...fc.sample(operations, cases(12))];
+    const samples = [...long.map((one) => [one]), ...(await fc.sample(operations, cases(12)))];
     for (const list of samples) {
       const payload = encodeKvPayload(list);
       // All bytes of the structure, and some of a long value.
@@ -329,8 +329,8 @@ describe("kv payload encoding", () => {
     expect(() => encodeKvPayload([put("", "x")])).toThrow(RangeError);
   });
 
-  it("Decoding random bytes never throws", () => {
-    fc.assert(
+  it("Decoding random bytes never throws", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         const decoded = decodeKvPayload(bytes);
         if (decoded.ok) expect(toHex(encodeKvPayload(decoded.value))).toBe(toHex(bytes));
@@ -351,9 +351,9 @@ describe("kv receipts and state values", () => {
     expect(receiptToJson(utf8("no receipt"))).toBeUndefined();
   });
 
-  it("A state value is the version in 8 bytes, big-endian, and then the value", () => {
+  it("A state value is the version in 8 bytes, big-endian, and then the value", async () => {
     expect(toHex(encodeKvValue(0x0102, utf8("v")))).toBe("000000000000010276");
-    fc.assert(
+    await fc.assert(
       fc.property(versions, values, (version, value) => {
         const decoded = decodeKvValue(encodeKvValue(version, value));
         expect([decoded.version, toHex(decoded.value)]).toEqual([version, toHex(value)]);
@@ -379,9 +379,9 @@ describe("kv operations in JSON", () => {
     expect(operationsFromJson({ delete: { key: "a" } })).toEqual({ ok: true, value: [deletion("a")] });
   });
 
-  it("All operations can be written as JSON and read back", () => {
+  it("All operations can be written as JSON and read back", async () => {
     const write = (bytes: Uint8Array) => ({ base64url: Buffer.from(bytes).toString("base64url") });
-    fc.assert(
+    await fc.assert(
       fc.property(operations, (list) => {
         const json: unknown = list.map(({ kind, ...fields }) => ({
           [kind]: Object.fromEntries(

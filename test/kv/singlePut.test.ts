@@ -1,10 +1,10 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { utf8 } from "../../base/bytes.ts";
 import { KV_FORM } from "../../src/kv/kvJson.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 
-test("The JSON of a single put gives the payload of the general codec, whatever its lengths and characters", () => {
+test("The JSON of a single put gives the payload of the general codec, whatever its lengths and characters", async () => {
   const text = (minLength: number, maxLength: number) =>
     fc
       .tuple(fc.integer({ min: minLength, max: maxLength }), fc.constantFrom("", "ä", "€", "😀"), fc.boolean())
@@ -15,5 +15,5 @@ test("The JSON of a single put gives the payload of the general codec, whatever 
     const encoded = KV_FORM.encode({ put: { key, value } });
     expect(encoded.ok && Buffer.from(encoded.value).equals(expected)).toBe(true);
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  await fc.assert(property, { seed: 1, numRuns: 300 });
 });

@@ -3,7 +3,7 @@ import { VIEW_MAX } from "../../chain/constants.ts";
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import protobuf from "protobufjs";
 import { toHex } from "../../base/bytes.ts";
 import type { Field, FieldType, Message } from "../../base/codec.ts";
@@ -137,11 +137,10 @@ export function valuesOf(codec: Message<unknown>): fc.Arbitrary<Record<string, u
   const record = fc.record(
     Object.fromEntries(entries.map(([name, field]) => [name, name === "view" ? views : fieldValues(field)])),
   );
-  return fc.tuple(record, fc.nat(), fc.infiniteStream(fc.boolean())).map(([value, choice, present]) => {
+  const presences = fc.tuple(...entries.map(() => fc.boolean()));
+  return fc.tuple(record, fc.nat(), presences).map(([value, choice, present]) => {
     const chosen = chosenFields(codec.name, choice);
-    const kept = entries.filter(
-      ([name, field]) => chosen.get(name) ?? (!isOptional(field) || present.next().value === true),
-    );
+    const kept = entries.filter(([name, field], at) => chosen.get(name) ?? (!isOptional(field) || present[at]));
     return Object.fromEntries(kept.map(([name]) => [name, value[name]]));
   });
 }

@@ -53,7 +53,7 @@ test.each([
     (lock: Lock) => delete lock.packages["node_modules/@oxlint/binding-win32-x64-msvc"],
     "binding-win32-x64-msvc",
   ],
-  ["Node 24", (lock: Lock) => (lock.packages["node_modules/node"] = { version: "26.0.0" }), "must be 24.x"],
+  ["Node 26", (lock: Lock) => (lock.packages["node_modules/node"] = { version: "24.0.0" }), "must be 26.x"],
   [
     "no address of a registry",
     (lock: Lock) => (lock.packages["node_modules/zod"] = { resolved: "https://registry.invalid/zod" }),

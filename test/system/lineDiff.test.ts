@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type DiffLine, diffLines, formatHunks } from "../../src/system/lineDiff.ts";
 
@@ -6,9 +6,9 @@ const toText = (lines: readonly string[]): string => lines.map((line) => `${line
 const keepSide = (lines: readonly DiffLine[], other: string): string[] =>
   lines.filter(([mark]) => mark !== other).map(([, text]) => text);
 
-test("A diff has exactly the lines of both texts", () => {
+test("A diff has exactly the lines of both texts", async () => {
   const lines = fc.array(fc.constantFrom("a", "a,", "b", ""), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(lines, lines, (old, next) => {
       const diff = diffLines(toText(old), toText(next));
       expect([keepSide(diff, "+"), keepSide(diff, "-")]).toEqual([old, next]);

@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { readJsonLines, readJsonMembers } from "../../src/system/streamingJsonReader.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -12,7 +12,7 @@ function cut(content: string | Uint8Array, how = readJsonMembers, maxLength = 1e
   return [...how(file, maxLength)];
 }
 
-test("The members of an object are those that JSON.parse finds, wherever a chunk ends", () => {
+test("The members of an object are those that JSON.parse finds, wherever a chunk ends", async () => {
   const objects = fc.dictionary(
     fc.string({ unit: fc.constantFrom("a", '"', "\\", ",", "{", "}", "[", "]", "\n", "🏔") }),
     fc.jsonValue(),
@@ -20,7 +20,7 @@ test("The members of an object are those that JSON.parse finds, wherever a chunk
       minKeys: 1,
     },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(objects, fc.nat(60), fc.constantFrom("utf8", "utf16le"), (object, before, encoding) => {
       const text = JSON.stringify(object, null, 1);
       const padding = " ".repeat((encoding === "utf8" ? 256 : 128) * 1024 - before);

@@ -127,7 +127,8 @@ async function awaitLoadableCode(flags: Flags["dev"]): Promise<void> {
  * Loads the new application code before the node is stopped, so that code that fails to load leaves the node running.
  */
 async function loadCode(flags: Flags["dev"]): Promise<void> {
-  void chooseApplication(flags)?.application;
+  // oxlint-disable-next-line no-unused-expressions -- The getter loads the code.
+  chooseApplication(flags)?.application;
   if (process.send?.(LOADED_MESSAGE) !== undefined) await once(process, "message");
 }
 

@@ -47,7 +47,9 @@ export function toReadableStream(chunks: Chunks): ReadableStream<Uint8Array> {
         if (next.done) controller.close();
         else controller.enqueue(next.value);
       },
-      cancel: async () => void (await chunks.return()),
+      cancel: async () => {
+        await chunks.return();
+      },
     },
     { highWaterMark: 0 },
   );

@@ -199,7 +199,9 @@ const skipField: FieldRule = () => undefined;
 const markFieldUnproven: FieldRule = (_, path, { unproven }) => void unproven.push(path);
 
 function createPredicateCheck(isRight: (said: unknown) => boolean): FieldRule {
-  return (said, path, { wrong }) => void (isRight(said) || wrong.push(path));
+  return (said, path, { wrong }) => {
+    if (!isRight(said)) wrong.push(path);
+  };
 }
 
 function createEqualsCheck(proven: unknown): FieldRule {

@@ -36,7 +36,9 @@ export function limitConnections(
     const connection = { socket, client: toClientKey(socket.remoteAddress), usedAt: uses++ };
     open.set(ends, connection);
     bySocket.set(socket, connection);
-    socket.once("close", () => void (open.get(ends) === connection && open.delete(ends)));
+    socket.once("close", () => {
+      if (open.get(ends) === connection) open.delete(ends);
+    });
     const { client } = connection;
     const ofClient = client === undefined ? [] : [...open.values()].filter((each) => each.client === client);
     if (ofClient.length > clientMax) (findLongestIdle(ofClient, isAnswering) ?? socket).destroy();

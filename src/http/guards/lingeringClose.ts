@@ -59,7 +59,9 @@ function drainBody(request: IncomingMessage, done: () => void): void {
     request.resume();
     done();
   };
-  const count = ({ length }: Buffer): void => void ((left -= length) < 0 && goOn());
+  const count = ({ length }: Buffer): void => {
+    if ((left -= length) < 0) goOn();
+  };
   const timer = setTimeout(goOn, LINGER_IDLE_MS);
   request.on("data", count).once("end", goOn).once("close", goOn);
 }

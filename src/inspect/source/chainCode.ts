@@ -43,8 +43,9 @@ export async function loadChainCode(
     if (packed !== undefined) noteReplacedFile(packed);
     return packed;
   };
-  const fetchCodeForBlock: ChainCode["fetchCodeForBlock"] = async ({ nextConfiguration }) =>
-    void (await fetch(nextConfiguration?.code));
+  const fetchCodeForBlock: ChainCode["fetchCodeForBlock"] = async ({ nextConfiguration }) => {
+    await fetch(nextConfiguration?.code);
+  };
   const { code } = genesis.terms;
   const first = await fetch(findFetchableGenesisCode(genesis));
   if (module !== undefined) {

@@ -81,7 +81,9 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
       log: log.layer("net"),
     },
     {
-      onLinkUp: (peer, { features }) => void (features.includes(CODE_FETCH_FEATURE) && exchange.onPeerUp(peer)),
+      onLinkUp: (peer, { features }) => {
+        if (features.includes(CODE_FETCH_FEATURE)) exchange.onPeerUp(peer);
+      },
       onLinkDown: (peer) => exchange.onPeerDown(peer),
       onMessage: (from, lane, frame) => {
         const message =

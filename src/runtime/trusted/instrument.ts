@@ -86,7 +86,9 @@ class Rewriter {
       sourceType: format,
       allowHashBang: true,
       preserveParens: true,
-      onToken: ({ type, start }) => void (type === tokTypes._in && this.#ins.push(start)),
+      onToken: ({ type, start }) => {
+        if (type === tokTypes._in) this.#ins.push(start);
+      },
     });
     this.#globals = globalReferences(program, this.#isModule);
     this.#visit(program);

@@ -41,8 +41,10 @@ export function createEntryWriter(connection: Connection): (key: Uint8Array, val
   const upsert = "INSERT INTO state (key, value) VALUES (?, ?) ON CONFLICT (key) DO UPDATE SET value = excluded.value";
   const deletion = "DELETE FROM state WHERE key = ?";
   const [put, remove] = [connection.prepare(upsert), connection.prepare(deletion)];
-  const writeRow = (key: Uint8Array, value: Uint8Array | bigint | null): void =>
-    void (value === null ? remove.run(key) : put.run(key, value));
+  const writeRow = (key: Uint8Array, value: Uint8Array | bigint | null): void => {
+    if (value === null) remove.run(key);
+    else put.run(key, value);
+  };
   if (!hasTable(connection)) return writeRow;
 
   // These two leave a row with an id alone, so that a short entry takes one statement.

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { isPartyMember, countApprovals } from "../../../src/accounts/v2/approvalParties.ts";
 import type { Caller, NamedParty } from "../../../src/accounts/v2/state.ts";
@@ -13,7 +13,7 @@ function countByTrial([seat, ...seats]: readonly NamedParty[], signers: readonly
   return Math.max(countByTrial(seats, signers), ...counts);
 }
 
-it("The approvals that count are the most that any assignment of the seats gives", () => {
+it("The approvals that count are the most that any assignment of the seats gives", async () => {
   const roles = fc.subarray(["x", "y", "z"], { minLength: 1, maxLength: 2 });
   const organisations = fc.constantFrom([], ["a"], ["b"], ["a", "b"], ["b", "a"]);
   const party = fc.oneof(
@@ -30,7 +30,7 @@ it("The approvals that count are the most that any assignment of the seats gives
     const seats = parties.flatMap((each) => Array.from({ length: each.count }, () => each));
     expect(countApprovals(parties, signers)).toBe(1 + countByTrial(seats.slice(1), signers.slice(1)));
   });
-  fc.assert(property, { numRuns: cases(3_000) });
+  await fc.assert(property, { numRuns: cases(3_000) });
 });
 
 const NAMES = Array.from({ length: 100 }, (_, index) => `o${index}`);

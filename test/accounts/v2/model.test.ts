@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { accounts, allow, approvedBy, type Party } from "../../../src/accounts/v2/index.ts";
@@ -242,10 +242,10 @@ const OWNER_RETURNS: Step[] = [["buy", "b/x"], APPROVAL, ["setOwner", "b"], APPR
 it(
   "Requests, approvals and changes of parties, roles, keys and organisations have the results of the model",
   { tags: ["slow"] },
-  () => {
+  async () => {
     const seen = new Set<string>();
     let changesFound = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(steps, { minLength: 1, maxLength: 60, size: "max" }), (drawn) => {
         const both = new Both();
         for (const [name, ...given] of drawn) {

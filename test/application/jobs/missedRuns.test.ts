@@ -1,5 +1,5 @@
 /** The runs that a repeating call gets, for any first time and any outages [Q9]. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
@@ -72,9 +72,9 @@ it.each([
   ["a function that adds a day", addDay],
   ["a function that adds a month", addMonth],
   ["a function that adds a day from a fixed date on", addDayAfterTrial],
-])("With %s, the first time gets a run, and so does each time after the scheduling, and no other", (_, every) => {
+])("With %s, the first time gets a run, and so does each time after the scheduling, and no other", async (_, every) => {
   const step = typeof every === "number" ? (after: number) => after + every : every;
-  fc.assert(
+  await fc.assert(
     fc.property(firstTimes, outageEnds, (first, ends) => {
       const { runs, makeBlock, resumeAt, findNext } = openChain(repeating(every));
       makeBlock(START_TIME, { begin: first });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeList, getElement, encodeList, scanList } from "../../../chain/block/byteList.ts";
 import { concatBytes } from "../../../base/bytes.ts";
@@ -11,8 +11,8 @@ const elements = fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 300, s
 const reference = message("List", { elements: repeated(bytes(1, 200), 300) });
 
 describe("lists of byte strings (docs/design/protocol.md, section 1)", () => {
-  it("A list is encoded as `repeated bytes` number 1 of a protobuf message, and decodes to the same elements", () => {
-    fc.assert(
+  it("A list is encoded as `repeated bytes` number 1 of a protobuf message, and decodes to the same elements", async () => {
+    await fc.assert(
       fc.property(elements, (list) => {
         const encoded = encodeList(list);
         expect(encoded.buffer).toEqual(reference.encode({ elements: list }));
@@ -26,11 +26,11 @@ describe("lists of byte strings (docs/design/protocol.md, section 1)", () => {
     );
   });
 
-  it("The list decoder accepts the same bytes as the strict codec", () => {
+  it("The list decoder accepts the same bytes as the strict codec", async () => {
     const near = fc
       .array(fc.constantFrom(0x0a, 0x00, 0x01, 0x02, 0x80, 0x81, 0x12), { maxLength: 12 })
       .map((each) => Uint8Array.from(each));
-    fc.assert(
+    await fc.assert(
       fc.property(near, (input) => {
         expect(decodeList(input, BOUNDS).ok).toBe(reference.decode(input).ok);
       }),

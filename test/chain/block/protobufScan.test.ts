@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { describe, expect, it } from "vitest";
 import {
@@ -17,8 +17,8 @@ const safe = fc.oneof(
 );
 
 describe("varints in a buffer (docs/design/protocol.md, section 1)", () => {
-  it("Varints are written as protobuf does, and read back with their end", () => {
-    fc.assert(
+  it("Varints are written as protobuf does, and read back with their end", async () => {
+    await fc.assert(
       fc.property(safe, fc.nat(5), (value, at) => {
         const buffer = new Uint8Array(at + 10);
         const end = writeVarint(buffer, at, value);
@@ -45,8 +45,8 @@ describe("varints in a buffer (docs/design/protocol.md, section 1)", () => {
     expect(scanVarint(bytes, 0)).toEqual({ value: Number.MAX_SAFE_INTEGER, end: 8 });
   });
 
-  it("Every accepted varint is the one that is written for its value", () => {
-    fc.assert(
+  it("Every accepted varint is the one that is written for its value", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 10 }), (bytes) => {
         const scanned = scanVarint(bytes, 0);
         if (scanned === undefined) return;
@@ -60,8 +60,8 @@ describe("varints in a buffer (docs/design/protocol.md, section 1)", () => {
 });
 
 describe("length-delimited fields in a buffer", () => {
-  it("A field is found at its offset, and never reaches past the end of the buffer", () => {
-    fc.assert(
+  it("A field is found at its offset, and never reaches past the end of the buffer", async () => {
+    await fc.assert(
       fc.property(fc.nat(400), fc.nat(3), (length, at) => {
         const buffer = new Uint8Array(at + countDelimitedBytes(length));
         const start = writeLengthPrefix(buffer, at, 0x0a, length);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { cases } from "../../fixtures/cases.ts";
 import { bytes, fixedBytes, message, optional, uint } from "../../../base/codec.ts";
@@ -45,8 +45,8 @@ const signed: Transaction = {
 const { author: _author, signature: _signature, ...unsigned } = signed;
 
 describe("transaction encoding", () => {
-  it("A transaction is encoded as proto/chain.proto says, and decodes to the same values", () => {
-    fc.assert(
+  it("A transaction is encoded as proto/chain.proto says, and decodes to the same values", async () => {
+    await fc.assert(
       fc.property(transaction, (value) => {
         const encoded = encodeTransaction(value);
         const author = value.author === undefined ? {} : { author: fromTrustedHex(value.author) };
@@ -74,7 +74,7 @@ describe("transaction encoding", () => {
     }
   });
 
-  it("Every accepted transaction is the only encoding of its values", () => {
+  it("Every accepted transaction is the only encoding of its values", async () => {
     const pieces = fc.constantFrom(
       [0x0a, 1, 7],
       [0x0a, 0x81, 0, 7],
@@ -87,7 +87,7 @@ describe("transaction encoding", () => {
       [0x32, 0],
       [0x0a, 0],
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(pieces, { maxLength: 6 }), (parts) => {
         const input = Uint8Array.from(parts.flat());
         const decoded = decodeTransaction(input);
@@ -168,8 +168,8 @@ describe("transaction id and signature", () => {
     expect(toAuthorSignatureClaim(CHAIN_ID, encodeTransaction(unsigned), unsigned)).toBeUndefined();
   });
 
-  it("Signed transactions are recognized anywhere in a buffer", () => {
-    fc.assert(
+  it("Signed transactions are recognized anywhere in a buffer", async () => {
+    await fc.assert(
       fc.property(transaction, fc.nat(5), (value, before) => {
         const encoded = encodeTransaction(value);
         const buffer = concatBytes(new Uint8Array(before), encoded, new Uint8Array(3));

@@ -1,5 +1,5 @@
 /** Under caps each transaction has a payer, and a cap recovers with time. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { toHex, utf8 } from "../../../base/bytes.ts";
 import { BILL_VOUCHERS_MAX, NO_VOUCHER, decodeUsageBill } from "../../../chain/block/usageBill.ts";
@@ -151,7 +151,7 @@ it.each([
   ["becomes zero", ",0", 8, false],
   ["stays", ",1", 8, false],
   ["is raised under rules 7", ",1000000000", 7, false],
-])("Calls that a cap holds back are overdue until it has room: the cap %s", (_, newCap, rules, resumes) => {
+])("Calls that a cap holds back are overdue until it has room: the cap %s", async (_, newCap, rules, resumes) => {
   const lanes = fc.array(fc.constantFrom("flexible", "background"), { minLength: 1, maxLength: 40, size: "max" });
   const property = fc.property(lanes, fc.integer({ min: 2_000, max: DAY_MS / 2 }), (kinds, afterMs) => {
     let runs = 0;
@@ -173,7 +173,7 @@ it.each([
       resumes ? [undefined, kinds.length] : ["cap", 0],
     );
   });
-  fc.assert(property, { numRuns: 10 });
+  await fc.assert(property, { numRuns: 10 });
 });
 
 it("A proposal that changes a cap keeps the account that waiting calls name", () => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { DuplicateIdError, DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import { concatBytes, toHex } from "../../../base/bytes.ts";
@@ -142,28 +142,31 @@ function compare(window: DuplicateWindow, model: Model, nextId: number, time: nu
 }
 
 describe("the duplicate window", () => {
-  it.each(SEEDS)("The window equals a plain list of blocks after any pushes, pops and expiries (seed %d)", (seed) => {
-    fc.assert(
-      fc.property(fc.array(command, { maxLength: 25 }), (commands) => runAgainstModel(commands, seed, false)),
-      { numRuns: cases(25) },
-    );
-  });
+  it.each(SEEDS)(
+    "The window equals a plain list of blocks after any pushes, pops and expiries (seed %d)",
+    async (seed) => {
+      await fc.assert(
+        fc.property(fc.array(command, { maxLength: 25 }), (commands) => runAgainstModel(commands, seed, false)),
+        { numRuns: cases(25) },
+      );
+    },
+  );
 
-  it.each(SEEDS)("The window equals a plain list even if all ids have the same slot (seed %d)", (seed) => {
+  it.each(SEEDS)("The window equals a plain list even if all ids have the same slot (seed %d)", async (seed) => {
     const few = fc.array(command, { maxLength: 15 }).map((commands) => {
       return commands.map((step) => (step.kind === "push" ? { ...step, count: step.count % 120 } : step));
     });
-    fc.assert(
+    await fc.assert(
       fc.property(few, (commands) => runAgainstModel(commands, seed, true)),
       { numRuns: cases(25) },
     );
   });
 
-  it.each([1, 2, 3])("The window equals a plain list even if the ring wraps around (seed %d)", (seed) => {
+  it.each([1, 2, 3])("The window equals a plain list even if the ring wraps around (seed %d)", async (seed) => {
     // The ring starts with 1,024 places. Adding and expiring blocks in turn moves its start around; then it shrinks or
     // grows.
     const move = fc.array(fc.integer({ min: 100, max: 450 }), { minLength: 3, maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(move, fc.nat(2), fc.nat(700), (counts, pops, last) => {
         const commands: Command[] = counts.flatMap((count) => [
           { kind: "push", count, step: 10, oneByOne: count % 2 === 0 },

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { computeWindowCapacity } from "../../../chain/execution/duplicateWindowCapacity.ts";
 
@@ -18,10 +18,17 @@ function flood(pausesMs: readonly number[]): number[] {
   });
 }
 
-it("Every block has room and the window never overflows, whatever times the leaders choose", { tags: ["slow"] }, () => {
-  const pause = fc.oneof({ weight: 50, arbitrary: fc.integer({ min: 1, max: 12 }) }, fc.integer({ min: 1, max: 700 }));
-  fc.assert(fc.property(fc.array(pause, { minLength: 300 }), (pauses) => Math.max(...flood(pauses)) <= size));
-});
+it(
+  "Every block has room and the window never overflows, whatever times the leaders choose",
+  { tags: ["slow"] },
+  async () => {
+    const pause = fc.oneof(
+      { weight: 50, arbitrary: fc.integer({ min: 1, max: 12 }) },
+      fc.integer({ min: 1, max: 700 }),
+    );
+    await fc.assert(fc.property(fc.array(pause, { minLength: 300 }), (pauses) => Math.max(...flood(pauses)) <= size));
+  },
+);
 
 it("A lasting load gets 85 % of the window", () => {
   expect(flood(Array.from({ length: 2_000 }, () => 1)).at(-1)).toBeGreaterThan(0.85 * size);

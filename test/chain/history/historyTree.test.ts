@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   CHUNK_LEAVES,
@@ -34,11 +34,11 @@ const sizes = fc.oneof(
 );
 
 describe("proofs of the history tree", () => {
-  it("Proofs equal those of the whole tree, for any block and any later size", () => {
+  it("Proofs equal those of the whole tree, for any block and any later size", async () => {
     const place = sizes.chain((size) => fc.tuple(fc.integer({ min: 0, max: size - 1 }), fc.constant(size)));
     const shared = new HistoryTree(idsFrom); // has taken in more than the size asked for
     shared.extend(COUNT, Infinity);
-    fc.assert(
+    await fc.assert(
       fc.property(place, ([height, size]) => {
         const expected = buildInclusionProof(leaves.subarray(0, 32 * size), height);
         expect(shared.proveInclusion(height, size)).toEqual(expected);
@@ -117,7 +117,7 @@ describe("the history tree of a node that deletes old blocks", () => {
     expect(deleted[1_000]!.frontier).toEqual(frontiers[1_000]);
   });
 
-  it("All kept blocks can be proven, however often blocks are deleted", { tags: ["slow"] }, () => {
+  it("All kept blocks can be proven, however often blocks are deleted", { tags: ["slow"] }, async () => {
     const places = sizes.chain((size) =>
       fc
         .integer({ min: 0, max: size - 1 })
@@ -125,7 +125,7 @@ describe("the history tree of a node that deletes old blocks", () => {
     );
     let moving = 0;
     const shared = deletedBelow(() => moving);
-    fc.assert(
+    await fc.assert(
       fc.property(places, ([first, height, size]) => {
         const tree = deletedBelow(() => first);
         const expected = new HistoryTree(idsFrom);

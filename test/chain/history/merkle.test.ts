@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   appendLeaf,
@@ -234,8 +234,8 @@ describe("inclusion proofs (RFC 9162, section 2.1.3)", () => {
     }
   });
 
-  it("A proof of another shape fails, and so does a leaf or root of another length", () => {
-    fc.assert(
+  it("A proof of another shape fails, and so does a leaf or root of another length", async () => {
+    await fc.assert(
       fc.property(sizes, fc.nat(), (size, pick) => {
         const index = pick % size;
         const { list, hashes } = someTree(size);
@@ -336,8 +336,8 @@ describe("consistency proofs (RFC 9162, section 2.1.4)", () => {
     }
   });
 
-  it("A proof of another shape fails, and so do exchanged roots", () => {
-    fc.assert(
+  it("A proof of another shape fails, and so do exchanged roots", async () => {
+    await fc.assert(
       fc.property(sizes, fc.nat(), (size, pick) => {
         const second = size + 1;
         const first = 1 + (pick % size);
@@ -396,8 +396,8 @@ describe("the frontier of an append-only tree", () => {
     expect(after.peaks[1]).toBe(before.peaks[1]);
   });
 
-  it("A decoded frontier continues like the encoded one", () => {
-    fc.assert(
+  it("A decoded frontier continues like the encoded one", async () => {
+    await fc.assert(
       fc.property(fc.nat(70), (size) => {
         const { list } = someTree(size + 1);
         const frontier = grow(list.slice(0, size));

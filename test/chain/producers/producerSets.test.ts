@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { assembleBlock, encodeBody } from "../../../chain/block/block.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
@@ -188,9 +188,9 @@ describe("counting votes", () => {
     expect(isMember(sets, E)).toBe(false);
   });
 
-  it("Stored producer sets are read back unchanged", () => {
+  it("Stored producer sets are read back unchanged", async () => {
     const set = fc.uniqueArray(fc.constantFrom(...KEYS), { minLength: 1, maxLength: 5 }).map(makeConfiguration);
-    fc.assert(
+    await fc.assert(
       fc.property(set, fc.option(set), fc.nat(), (current, next, height) => {
         const sets = next === null ? makeSingleSet(current) : makeJointSets(current, next, height);
         expect(decodeProducerSets(encodeProducerSets(sets))).toEqual(sets);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { OrderedMap } from "../../../chain/state/orderedMap.ts";
 import { cases } from "../../fixtures/cases.ts";
@@ -18,8 +18,8 @@ const FIRST = ["k", "k", "k", "k", "\0", "l", "\xff"];
 const keyOf = (n: number): string => (n === 0 ? "" : `${FIRST[n % FIRST.length]}${n}`);
 
 describe("an ordered map", () => {
-  it("The map has the same content as a plain Map, and gives its keys in order between any bounds, up or down", () => {
-    fc.assert(
+  it("The map has the same content as a plain Map, and gives its keys in order between any bounds, up or down", async () => {
+    await fc.assert(
       fc.property(fc.array(change, { minLength: 1, maxLength: 12 }), (changes) => {
         const map = new OrderedMap<number>();
         const model = new Map<string, number>();

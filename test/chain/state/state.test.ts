@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { type BlockUndo, computeNextStateHash, State, type StateChange } from "../../../chain/state/state.ts";
 import { concatBytes, fromTrustedHex, toHex, utf8 } from "../../../base/bytes.ts";
@@ -209,8 +209,8 @@ function digestOf(touched: ReadonlySet<string>, values: Values): string {
 }
 
 describe("state", () => {
-  it("Reads, ranges, digests and flushes equal those of whole copies, whatever is undone, redone or flushed", () => {
-    fc.assert(
+  it("Reads, ranges, digests and flushes equal those of whole copies, whatever is undone, redone or flushed", async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { minLength: 20, maxLength: 120 }), (operations) => {
         const comparison = new Comparison();
         for (const { kind, key, n } of operations) {
@@ -222,7 +222,7 @@ describe("state", () => {
     );
   });
 
-  it("Ranges equal those of whole copies when thousands of keys are written, deleted, undone and flushed", () => {
+  it("Ranges equal those of whole copies when thousands of keys are written, deleted, undone and flushed", async () => {
     const block = fc.record({
       kind: fc.constantFrom("put", "delete", "delete"),
       first: fc.nat(2_000),
@@ -232,7 +232,7 @@ describe("state", () => {
       limit: fc.constantFrom(1, 16, 1_000),
     });
     const keyOf = (n: number): string => String(n).padStart(5, "0");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(block, { minLength: 1, maxLength: 10 }), (blocks) => {
         const base = new MemoryState();
         base.apply(Array.from({ length: 2_000 }, (_, n) => ({ key: keyOf(2 * n), value: utf8("base") })));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import { type BlockUndo, computeNextStateHash, State } from "../../../chain/state/state.ts";
@@ -153,59 +153,62 @@ describe("the state hash from version 3 of the rules on", () => {
     expect(reads.map(({ mock }) => mock.calls.length)).toEqual([0, 0]);
   });
 
-  it.each([3_000, undefined])("Reads that ask the tree equal those of a plain map; memory for leaves: %s", (bytes) => {
-    const part = fc.constantFrom("\0", "a", "b", "d", "\xff", "long part");
-    const key = fc.array(part, { maxLength: 4 }).map((parts) => parts.join(""));
-    const block = fc.record({
-      writes: fc.array(fc.tuple(key, fc.constantFrom("1", "true", "", null)), { maxLength: 150, size: "max" }),
-      fate: fc.constantFrom("keep", "undo", "flush"),
-      asked: fc.array(fc.tuple(key, key), { minLength: 20, maxLength: 20 }),
-    });
-    fc.assert(
-      fc.property(fc.array(block, { minLength: 3, maxLength: 6 }), (blocks) => {
-        const base = new MemoryState();
-        const state = new State(base, 0, undefined, new LeafCache(bytes));
-        let values = new Map<string, Uint8Array>();
-        const unflushed: BlockUndo[] = [];
-        for (const [index, { writes, fate, asked }] of blocks.entries()) {
-          const compare = (): void => {
-            const ranges = asked.flatMap(([a, b]): [string, string][] => [
-              [a, b],
-              [a, a + b],
-              [a, `${a}\xff`],
-            ]);
-            expect(asked.map(([a]) => state.get(a))).toEqual(asked.map(([a]) => values.get(a)));
-            expect(ranges.map(([from, to], i) => state.range(from, to, 1, i % 2 === 0)[0]?.key)).toEqual(
-              ranges.map(([from, to], i) => rangeOf(values, from, to, 1, i % 2 === 0)[0]?.key),
-            );
-          };
-          const before = new Map(values);
-          state.beginBlock(index + 1);
-          while (!buildTreeForTimeSlice(state));
-          for (const [name, value] of writes) {
-            if (value === null) values.delete(name);
-            else values.set(name, utf8(value));
-            if (value === null) state.delete(name);
-            else state.put(name, utf8(value));
+  it.each([3_000, undefined])(
+    "Reads that ask the tree equal those of a plain map; memory for leaves: %s",
+    async (bytes) => {
+      const part = fc.constantFrom("\0", "a", "b", "d", "\xff", "long part");
+      const key = fc.array(part, { maxLength: 4 }).map((parts) => parts.join(""));
+      const block = fc.record({
+        writes: fc.array(fc.tuple(key, fc.constantFrom("1", "true", "", null)), { maxLength: 150, size: "max" }),
+        fate: fc.constantFrom("keep", "undo", "flush"),
+        asked: fc.array(fc.tuple(key, key), { minLength: 20, maxLength: 20 }),
+      });
+      await fc.assert(
+        fc.property(fc.array(block, { minLength: 3, maxLength: 6 }), (blocks) => {
+          const base = new MemoryState();
+          const state = new State(base, 0, undefined, new LeafCache(bytes));
+          let values = new Map<string, Uint8Array>();
+          const unflushed: BlockUndo[] = [];
+          for (const [index, { writes, fate, asked }] of blocks.entries()) {
+            const compare = (): void => {
+              const ranges = asked.flatMap(([a, b]): [string, string][] => [
+                [a, b],
+                [a, a + b],
+                [a, `${a}\xff`],
+              ]);
+              expect(asked.map(([a]) => state.get(a))).toEqual(asked.map(([a]) => values.get(a)));
+              expect(ranges.map(([from, to], i) => state.range(from, to, 1, i % 2 === 0)[0]?.key)).toEqual(
+                ranges.map(([from, to], i) => rangeOf(values, from, to, 1, i % 2 === 0)[0]?.key),
+              );
+            };
+            const before = new Map(values);
+            state.beginBlock(index + 1);
+            while (!buildTreeForTimeSlice(state));
+            for (const [name, value] of writes) {
+              if (value === null) values.delete(name);
+              else values.set(name, utf8(value));
+              if (value === null) state.delete(name);
+              else state.put(name, utf8(value));
+            }
+            state.commitTransaction();
+            compare();
+            const undo = state.endBlock();
+            expect(state.tree.stateHash).toBe(naiveStateHash(values));
+            if (fate === "undo") {
+              state.undoBlock(undo);
+              values = before;
+            } else unflushed.push(undo);
+            if (fate === "flush") {
+              base.apply(state.computeNetChanges(unflushed, [], index + 1));
+              state.onFlushed(index + 1, unflushed.splice(0));
+            }
+            compare();
           }
-          state.commitTransaction();
-          compare();
-          const undo = state.endBlock();
-          expect(state.tree.stateHash).toBe(naiveStateHash(values));
-          if (fate === "undo") {
-            state.undoBlock(undo);
-            values = before;
-          } else unflushed.push(undo);
-          if (fate === "flush") {
-            base.apply(state.computeNetChanges(unflushed, [], index + 1));
-            state.onFlushed(index + 1, unflushed.splice(0));
-          }
-          compare();
-        }
-      }),
-      { numRuns: cases(25) },
-    );
-  });
+        }),
+        { numRuns: cases(25) },
+      );
+    },
+  );
 
   it("Transactions read what the tree needs for them, and the end of the block reads nothing", () => {
     const base = new MemoryState();
@@ -244,8 +247,8 @@ describe("the state hash from version 3 of the rules on", () => {
 
   it.each([0, 4_000, 1e7])(
     "With %d bytes for leaves, the state equals a Map through forks, flushes and restarts",
-    (bytes) => {
-      fc.assert(
+    async (bytes) => {
+      await fc.assert(
         fc.property(fc.array(EVENT, { maxLength: 40, size: "max" }), (events) => {
           const base = new MemoryState();
           const models = [new Map(Array.from({ length: 40 }, (_, i) => [`k${i}`, utf8("first")]))];

@@ -4,7 +4,7 @@
  * there.
  */
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { utf8 } from "../../../base/bytes.ts";
@@ -203,7 +203,7 @@ const questions: fc.Arbitrary<Question> = fc.oneof(
 describe("A node that answers with the true answer to another question", () => {
   it("A true answer to another question is refused or gives the right result, and an honest node is still asked", async () => {
     let refusals = 0;
-    const property = fc.asyncProperty(questions, forgeries, async ([ask, right], forgery) => {
+    const property = fc.property(questions, forgeries, async ([ask, right], forgery) => {
       const alone = await ask(await open(node, forgery, ["http://byzantine"])).catch((error: unknown) => error);
       if (alone instanceof LightError && alone.code === "NOT_PROVEN") refusals++;
       else expect(alone).toEqual(right());

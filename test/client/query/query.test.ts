@@ -70,7 +70,9 @@ function network(names = ["a"]) {
   const nodes = new VirtualNodes({ a: a.handler, b: b.handler });
   const app = nodes.client({ urls: names.map((name) => `http://${name}`), connections: 6 }).for<Lab>("lab");
   const told: unknown[] = [];
-  const onError: LiveOptions["onError"] = ({ code }) => void (told.at(-1) === code || told.push(code));
+  const onError: LiveOptions["onError"] = ({ code }) => {
+    if (told.at(-1) !== code) told.push(code);
+  };
   return {
     a,
     b,

@@ -86,7 +86,9 @@ class Line {
       send: (to: string, frame) =>
         void this.frames.push({ from: index, to: SET.findIndex(({ key }) => key === to), frame }),
       reportFault: (_, what: string) => void this.faults.push(what),
-      log: () => void this.logged++,
+      log: () => {
+        this.logged++;
+      },
     };
     return new OpenProposals(host, proposalsFileSchema.parse(JSON.parse(this.disks[index])));
   }

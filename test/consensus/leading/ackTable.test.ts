@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { equalBytes } from "../../../base/bytes.ts";
 import type { BlockNode } from "../../../chain/blockNode.ts";
@@ -45,9 +45,9 @@ const SIGNATURES: AckSignatures = {
 };
 
 describe("a leader's acks (docs/design/protocol.md, sections 4 and 5)", () => {
-  it("The highest block that a majority has acknowledged is committed [S3], with a valid certificate", () => {
+  it("The highest block that a majority has acknowledged is committed [S3], with a valid certificate", async () => {
     const acks = fc.array(fc.tuple(fc.nat(KEYS.length - 1), fc.nat(nodes.length - 1)), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(acks, (given) => {
         const table = new AckTable();
         const best = new Map<string, BlockNode>();

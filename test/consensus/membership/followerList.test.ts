@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   type FollowerDecision,
@@ -15,13 +15,13 @@ const decision = (key: number, at: number, admitted: boolean): FollowerDecision 
 const oneByOne = (all: readonly FollowerDecision[]): FollowerDecision[] =>
   all.reduce<FollowerDecision[]>((held, each) => mergeFollowerDecisions(held, [each]), []);
 
-test("Nodes that get the same decisions in any order hold the same list", () => {
+test("Nodes that get the same decisions in any order hold the same list", async () => {
   const any = fc.tuple(fc.nat(2 * DECISIONS_MAX), fc.nat(50), fc.boolean()).map((values) => decision(...values));
   const property = fc.property(fc.array(any, { maxLength: 3 * DECISIONS_MAX, size: "max" }), (all) => {
     expect(oneByOne(all.toReversed())).toEqual(oneByOne(all));
     expect(oneByOne(all).length).toBeLessThanOrEqual(DECISIONS_MAX);
   });
-  fc.assert(property, { seed: 1, numRuns: 20 });
+  await fc.assert(property, { seed: 1, numRuns: 20 });
 });
 
 test("A revocation wins against an admission of the same time", () => {

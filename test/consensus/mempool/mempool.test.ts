@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { encodeList } from "../../../chain/block/byteList.ts";
 import type { BlockNode } from "../../../chain/blockNode.ts";
@@ -267,8 +267,8 @@ function expectOutcomes(told: readonly LocalOutcome[], expected: readonly (reado
 }
 
 describe("the mempool", () => {
-  it("Limits, counts, order and outcomes are right through production, fork switches and expiry", () => {
-    fc.assert(
+  it("Limits, counts, order and outcomes are right through production, fork switches and expiry", async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { minLength: 10, maxLength: 80 }), (operations) => {
         const comparison = new Comparison();
         for (const each of operations) {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { hasMajority, makeJointSets, type ProducerSets, makeSingleSet } from "../../../chain/producers/producerSets.ts";
@@ -107,7 +107,7 @@ describe("The common time", () => {
     }
   });
 
-  it("The common time lies between accurate clocks if most clocks are accurate", () => {
+  it("The common time lies between accurate clocks if most clocks are accurate", async () => {
     const world = fc.array(fc.integer({ min: -100 * HOUR_MS, max: 100 * HOUR_MS }), { maxLength: 3 }).chain((wrong) => {
       const right = fc.array(fc.integer({ min: -400, max: 400 }), {
         minLength: wrong.length + 1,
@@ -115,7 +115,7 @@ describe("The common time", () => {
       });
       return fc.record({ wrong: fc.constant(wrong), right });
     });
-    fc.assert(
+    await fc.assert(
       fc.property(world, ({ wrong, right }) => {
         const nodes = new Nodes([...wrong, ...right]);
         const all = [...nodes.off.keys()];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { BlockNode } from "../../../chain/blockNode.ts";
 import {
@@ -156,12 +156,12 @@ describe("The record that a block is irreversible", () => {
 });
 
 describe("Actions that wait for the disk [S5]", () => {
-  it("Each deferred action is returned once, in order, when its write is durable", () => {
+  it("Each deferred action is returned once, in order, when its write is durable", async () => {
     const step = fc.record({
       kind: fc.constantFrom("persist", "after", "finish", "finish", "persisted"),
       n: fc.nat(3),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const step = new StepEffects(() => 0);
         const given: { readonly token: number; readonly height: number }[] = [];

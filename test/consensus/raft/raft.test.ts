@@ -78,7 +78,9 @@ class Replica {
         getFinalityProof: () => undefined,
         canReach: (producer) => !this.unreachable.has(producer),
         onReadIndex: (reads, height) => void this.answered.push({ reads, height }),
-        persistRecord: () => void this.persists++,
+        persistRecord: () => {
+          this.persists++;
+        },
         whenDurable: (action) => void this.waiting.push(action),
         verifyDeferredSignature: (signer, _, signature) => equalBytes(signature, fakeSignature(signer)),
         commitAcknowledged: (node, certify) => {

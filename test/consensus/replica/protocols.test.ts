@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   BOUNDS,
@@ -18,13 +18,13 @@ test.each([
   expect(names.filter((name, index) => names.indexOf(name) !== index)).toEqual([]);
 });
 
-test("The bytes of a feature's message are taken for no other feature or kind", () => {
+test("The bytes of a feature's message are taken for no other feature or kind", async () => {
   for (const [kind, { feature, codec, encode }] of Object.entries(MESSAGES)) {
     if (feature === undefined) continue;
     expect(FEATURES.get(feature.firstByte), kind).toBe(feature);
     expect(feature.firstByte, kind).toBeGreaterThanOrEqual(0xf0);
     if (codec === undefined) continue;
-    const frames = fc.sample(valuesOf(codec), { numRuns: 40, seed: 1 }).map((value) => encode(value));
+    const frames = (await fc.sample(valuesOf(codec), { numRuns: 40, seed: 1 })).map((value) => encode(value));
     const kinds = frames.flatMap(
       (frame) => decodeFeatureFrame(findFrameFeature(feature.lane, frame), frame)?.kind ?? [],
     );

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../chain/block/block.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
@@ -75,11 +75,11 @@ function run(source: RestoreSource & { reader: MemoryState }): {
 }
 
 describe("Start from disk", () => {
-  it("A start from any older state database gives the same state, duplicate window and receipts", () => {
+  it("A start from any older state database gives the same state, duplicate window and receipts", async () => {
     const heights = fc
       .tuple(fc.integer({ min: -1, max: 12 }), fc.integer({ min: 0, max: 12 }))
       .filter(([applied, to]) => applied <= to);
-    fc.assert(
+    await fc.assert(
       fc.property(heights, ([applied, to]) => {
         const disk = diskOf(applied, to);
         const { flushes, setting } = run(disk);

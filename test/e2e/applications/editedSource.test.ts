@@ -36,7 +36,9 @@ test("Edited sources do not pass for the code in force, and a refusal before the
   expect(cairn(`testnet net --producers 1 --followers 1 --base-port ${BASE_PORT}`)).toMatchObject({ status: 0 });
   const network = NetworkProcesses.openDirectory(join(root, "net"), BASE_PORT);
   const [producer, follower] = network.nodes;
-  onTestFinished(async () => void (await Promise.all(network.nodes.map((node) => node.stop("SIGTERM")))));
+  onTestFinished(async () => {
+    await Promise.all(network.nodes.map((node) => node.stop("SIGTERM")));
+  });
   await Promise.all([producer.start(), follower.start()]);
   await network.awaitLeader();
   expect(cairn("call plan")).toMatchObject({ status: 0 });

@@ -60,7 +60,10 @@ async function serve(words: string, onStepFinished: OnStepFinished): Promise<(pa
   tried.push(words.split(" "));
   const child = spawn(process.execPath, [CAIRN, ...words.split(" ")], { cwd: root });
   const closed = once(child, "close");
-  onStepFinished(async () => void (child.kill(), await closed));
+  onStepFinished(async () => {
+    child.kill();
+    await closed;
+  });
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (output += chunk));
   const awaitOutput = (pattern: RegExp) => vi.waitFor(() => expect(output).toMatch(pattern), 60_000);

@@ -48,7 +48,9 @@ async function startChain(write: (admins: object) => string) {
   await cairn("pack ./lots.ts --out lots.cairn");
   await cairn(`testnet net --producers 1 --base-port ${port} --application lots.cairn`);
   const network = NetworkProcesses.openDirectory(join(dir, "net"), port);
-  onTestFinished(async () => void (await network.stopAll("SIGKILL")));
+  onTestFinished(async () => {
+    await network.stopAll("SIGKILL");
+  });
   await network.startAll();
   await network.awaitLeader();
   const client = new CairnClient(url);

@@ -13,7 +13,9 @@ import { makeWith } from "../../soak/upgrade.ts";
 test("A proposal caps a member, and another one ends the cap", async () => {
   const shape = { engine: "bft", producers: 2, followers: 0, port: await reservePorts() } as const;
   const network = await makeWith(CAIRN, shape, ["--rules", "6"]);
-  onTestFinished(async () => void (await network.stopAll("SIGKILL")));
+  onTestFinished(async () => {
+    await network.stopAll("SIGKILL");
+  });
   await network.startAll();
   await network.awaitLeader();
   const [free, capped] = network.nodes;

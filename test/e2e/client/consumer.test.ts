@@ -4,7 +4,7 @@
  */
 // @module-tag release
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { SYNC_LIMITS } from "../../../consensus/sync/constants.ts";
@@ -13,7 +13,7 @@ import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../..
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { TEST_SEED as seed } from "../../fixtures/seed.ts";
 
-const numbers = fc.sample(fc.noBias(fc.nat(1_000_000)), { numRuns: 10_000, seed });
+const numbers = await fc.sample(fc.noBias(fc.nat(1_000_000)), { numRuns: 10_000, seed });
 let drawn = 0;
 const below = (limit: number): number => (numbers[drawn++ % numbers.length] as number) % limit;
 

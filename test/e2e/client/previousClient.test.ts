@@ -26,7 +26,9 @@ test.for(RELEASES)("The clients of $release write, read, stream and prove", limi
   const load = (name) => import(pathToFileURL(join(command, "../../dist/src/client", name)).href);
   const [{ CairnClient }, { LightClient }] = [await load("index.js"), await load("light/index.js")];
   const network = await makeWith(CAIRN, { engine: "bft", producers: 1, followers: 0, port: await reservePorts() }, []);
-  onTestFinished(async () => void (await network.stopAll("SIGKILL")));
+  onTestFinished(async () => {
+    await network.stopAll("SIGKILL");
+  });
   const [node] = network.nodes;
   await node.start();
   await network.awaitLeader();

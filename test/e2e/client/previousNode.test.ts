@@ -59,7 +59,9 @@ async function startChain(command: string, root: string, module: string, ...flag
   const init = ["init", dir, "--application", module, "--listen", address, "--http", http, ...flags];
   await runProgram(process.execPath, [command, ...init]);
   const node = new NodeProcess({ name: "old", dir, role: "producer", key: "", address, url: `http://${http}` });
-  onTestFinished(async () => void (await node.stop("SIGKILL")));
+  onTestFinished(async () => {
+    await node.stop("SIGKILL");
+  });
   await node.start([], command);
   return node;
 }
@@ -143,7 +145,9 @@ test("A new follower's file gives events their versions after an upgrade on rele
   const [address, http, dir] = [await reserveAddress(), await reserveAddress(), join(root, "follower")];
   await run(CAIRN, `join follower node/genesis.json --yes --listen ${address} --http ${http}`);
   const follower = new NodeProcess({ name: "new", dir, role: "follower", key: "", address, url: `http://${http}` });
-  onTestFinished(async () => void (await follower.stop("SIGKILL")));
+  onTestFinished(async () => {
+    await follower.stop("SIGKILL");
+  });
   await follower.start(["--set", "storage.snapshotSeconds=0"]);
   expect(await listUnknown(follower.url)).toEqual([]);
 

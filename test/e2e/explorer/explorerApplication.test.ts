@@ -78,7 +78,9 @@ describe.skipIf(CHROMIUM === undefined)(
     }, 60_000);
     afterAll(() => Promise.all([browser.close(), node.stop()]));
     // A page does not load again for the address that it already has.
-    beforeEach(async () => void (await page.goto("about:blank")));
+    beforeEach(async () => {
+      await page.goto("about:blank");
+    });
 
     it("A table is ordered and filtered by its indexes, and saved as CSV", async () => {
       await open("#/collections/lots");

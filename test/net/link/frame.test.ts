@@ -1,6 +1,6 @@
 // Frames, the send queue and the scanner of yamux headers, tested without sockets.
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { FRAME, FrameReader, HEADER_BYTES, writeHeader } from "../../../net/link/frame.ts";
 import type { FrameType } from "../../../net/link/frame.ts";
@@ -39,8 +39,8 @@ function payloadOf(size: number, salt: number): Uint8Array {
 }
 
 describe("reading frames", () => {
-  test("The same frames result, however the bytes are split", () => {
-    fc.assert(
+  test("The same frames result, however the bytes are split", async () => {
+    await fc.assert(
       fc.property(sizes, cuts, (lengths, places) => {
         const payloads = lengths.map(payloadOf);
         const bytes = Buffer.concat(payloads.map((payload) => frame(FRAME.data, payload)));
@@ -92,8 +92,8 @@ describe("the send queue", () => {
     return chunks;
   };
 
-  test("Messages come out as frames in order, in chunks of bounded size", () => {
-    fc.assert(
+  test("Messages come out as frames in order, in chunks of bounded size", async () => {
+    await fc.assert(
       fc.property(sizes, cuts, (lengths, places) => {
         const box = new Outbox(10_000_000, () => undefined);
         const payloads = lengths.map(payloadOf);
@@ -215,8 +215,8 @@ describe("the scanner of yamux headers", () => {
     return bytes;
   };
 
-  test("The scanner follows honest traffic, and stops at a data frame above the window", () => {
-    fc.assert(
+  test("The scanner follows honest traffic, and stops at a data frame above the window", async () => {
+    await fc.assert(
       fc.property(cuts, fc.boolean(), (places, hostile) => {
         const honest = [0, 1, 255, 1000].flatMap((size) => [header(0, 0, 1, size), new Uint8Array(size).fill(255)]);
         const bytes = Buffer.concat([header(1, 1, 1, 4_000_000), ...honest, header(0, 0, 1, hostile ? 1001 : 1000)]);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ProtocolNameScanner } from "../../../net/link/negotiation.ts";
 import { concatBytes, utf8 } from "../../../base/bytes.ts";
@@ -18,9 +18,9 @@ function scan(...pieces: readonly Uint8Array[]): ProtocolNameScanner {
 }
 
 describe("protocol negotiation", () => {
-  it("The scanner stops at the name that ends the negotiation, however the bytes are split", () => {
+  it("The scanner stops at the name that ends the negotiation, however the bytes are split", async () => {
     const bytes = concatBytes(name("/multistream/1.0.0"), name("x".repeat(200)), name(END));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: bytes.length }), { maxLength: 5 }), (cuts) => {
         const at = [0, ...cuts.sort((a, b) => a - b), bytes.length];
         const scanner = scan(...at.slice(1).map((end, i) => bytes.subarray(at[i], end)));

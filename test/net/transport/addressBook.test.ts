@@ -1,5 +1,5 @@
 /** Addresses of other nodes: which ones are believed, kept, passed on and dialed. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { AddressBook, type StoredAddresses } from "../../../net/transport/addressBook.ts";
 import {
@@ -146,8 +146,8 @@ describe("encoding of address records", () => {
 });
 
 describe("two records of one node", () => {
-  it("The newer record counts, in whatever order they arrive", () => {
-    fc.assert(
+  it("The newer record counts, in whatever order they arrive", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1 }), (sequences) => {
         const node = new Node();
         for (const sequence of sequences)

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { AWAITED_MAX, CACHE_MAX_BYTES, CACHED_MESSAGES_MAX } from "../../../net/transport/broadcastTree.ts";
 import { encodeEnvelope } from "../../../net/transport/envelope.ts";
@@ -205,15 +205,16 @@ describe("any connected network with temporary losses", () => {
     })
     .map(({ nodes, parents, extra, latencies }) => {
       const pairs = new Map<string, [number, number]>();
-      const add = (a: number, b: number): void =>
-        void (a !== b && pairs.set(`${Math.min(a, b)}-${Math.max(a, b)}`, [a, b]));
+      const add = (a: number, b: number): void => {
+        if (a !== b) pairs.set(`${Math.min(a, b)}-${Math.max(a, b)}`, [a, b]);
+      };
       for (let node = 1; node < nodes; node++) add(node, (parents[node] as number) % node);
       for (const [a, b] of extra) add(a % nodes, b % nodes);
       return { nodes, links: [...pairs.values()].map(([a, b], i) => [a, b, latencies[i % 32] as number] as const) };
     });
 
-  it("All nodes get all broadcasts, and later each of them only once", () => {
-    fc.assert(
+  it("All nodes get all broadcasts, and later each of them only once", async () => {
+    await fc.assert(
       fc.property(graphs, fc.array(fc.nat(3), { maxLength: 200 }), fc.nat(), ({ nodes, links }, losses, seed) => {
         const network = new TreeNetwork(nodes, links);
         let at = 0;

@@ -2,7 +2,7 @@
  * Routing between nodes (docs/design/network.md, "Routes"; RFC 8966): there are never loops, and routes to all producers
  * appear in bounded time.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { createSeededRandom } from "../../../base/random.ts";
 import { HOP_COST_MS } from "../../../net/transport/constants.ts";
@@ -142,8 +142,8 @@ describe("after the last change of the network", () => {
     },
   );
 
-  it("All routes are found again within some update periods if messages are lost or late", () => {
-    fc.assert(
+  it("All routes are found again within some update periods if messages are lost or late", async () => {
+    await fc.assert(
       fc.property(fc.nat(), (seed) => {
         const random = createSeededRandom(seed);
         const nodes = 3 + Math.floor(random.next() * 8);

@@ -17,7 +17,9 @@ const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 60_000 });
 const fees = application("fees", { members: collection<number>() })
   .job("audit", z.object({}), {
     over: (_, { members }) => members,
-    each: ([name]) => void (name === "bob" && fail("UNAUDITED", "no records")),
+    each: ([name]) => {
+      if (name === "bob") fail("UNAUDITED", "no records");
+    },
   })
   .operation("begin", z.string(), (id, { members, audit }) => {
     for (const name of ["ann", "bob"]) members.set(name, 0);
@@ -27,7 +29,9 @@ const fees = application("fees", { members: collection<number>() })
     for (let i = 0; i < count; i++) schedule(`fee/${i}`, time, "charge", i);
     schedule("later", time + 86_400_000, "charge", -1);
   })
-  .operation("poll", z.int(), (n, _, { schedule }) => void (n > 0 && schedule("poll", 0, "poll", n - 1)))
+  .operation("poll", z.int(), (n, _, { schedule }) => {
+    if (n > 0) schedule("poll", 0, "poll", n - 1);
+  })
   .operation("waive", z.int(), (i, _, { cancel }) => void cancel(`fee/${i}`))
   .operation("charge", z.int(), onlyScheduled, (i) => fail("NO_FUNDS", `account ${i} is empty`));
 

@@ -10,7 +10,9 @@ import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 
 const notes = () =>
   application("notes", {})
-    .admit((names) => void (names.includes("closed") && fail("CLOSED", "not today")))
+    .admit((names) => {
+      if (names.includes("closed")) fail("CLOSED", "not today");
+    })
     .operation("add", z.object({ id: z.string() }), () => undefined)
     .operation("closed", z.object({}), () => undefined)
     .query("times", z.object({}), (_, __, { time, now }) => ({ time, now }));

@@ -103,7 +103,7 @@ test("While entries are rewritten, the trial finds an edited conversion and a ve
   expect(compare(defineSecond().nextVersion({}, { parcels: () => ({ grams: 0 }) }))).toBeUndefined();
 });
 
-test("The temporary writes of a trial read like the same writes in memory", () => {
+test("The temporary writes of a trial read like the same writes in memory", async () => {
   const key = fc.nat(150).map(String);
   const writes = fc.array(fc.tuple(key, fc.boolean()), { size: "large" });
   const read = fc.tuple(key, fc.option(key, { nil: undefined }), fc.integer({ min: 1, max: 80 }), fc.boolean());
@@ -129,5 +129,5 @@ test("The temporary writes of a trial read like the same writes in memory", () =
       expect(found).toEqual(expected);
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });

@@ -140,7 +140,7 @@ const toSchema = (shape: Shape) =>
     ),
   );
 
-test("The trial passes exactly if afterwards every entry fits its schema, and the index equals a scan", () => {
+test("The trial passes exactly if afterwards every entry fits its schema, and the index equals a scan", async () => {
   const kind = fc.constantFrom(...(Object.keys(FIELDS) as Shape["a"][]));
   const index = fc.nat(INDEXES.length - 1);
   const drawn = fc.record({ a: kind, b: kind, index }).chain((before) =>
@@ -181,6 +181,6 @@ test("The trial passes exactly if afterwards every entry fits its schema, and th
     expect([entries.length, misfits.count === 0, earlierMisfits.count]).toEqual([all.length, doFit && isIndexed, 0]);
     verdicts.add(`${doFit} ${isIndexed}`);
   });
-  fc.assert(property, { numRuns: 120 });
+  await fc.assert(property, { numRuns: 120 });
   expect(verdicts.size).toBe(4);
 });

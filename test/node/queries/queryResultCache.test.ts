@@ -1,5 +1,5 @@
 /** Reused answers, compared with fresh ones from a simple model of the chain. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { err, ok } from "../../../base/result.ts";
 import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
@@ -43,7 +43,7 @@ function setUp(limits = LIMITS) {
 
 test.each([LIMITS, { ...LIMITS, changes: 2 }, { ...LIMITS, changesBytes: 100 }])(
   "Within %j, a reused answer equals a fresh one through writes, fork switches and late runs",
-  (limits) => {
+  async (limits) => {
     const actions = ["grow", "grow", "fork", "commit", "commit", "flush", "irreversible", "tip", "end"] as const;
     const step = fc.tuple(fc.constantFrom(...actions), fc.noBias(fc.nat(65_535)));
     const hits = { irreversible: 0, tip: 0 };
@@ -63,7 +63,7 @@ test.each([LIMITS, { ...LIMITS, changes: 2 }, { ...LIMITS, changesBytes: 100 }])
           }
       }
     });
-    fc.assert(isExact, { numRuns: 40, seed: 1, endOnFailure: true });
+    await fc.assert(isExact, { numRuns: 40, seed: 1, endOnFailure: true });
     expect(Math.min(hits.irreversible, hits.tip)).toBeGreaterThan(100);
   },
 );

@@ -54,7 +54,9 @@ beforeAll(async () => {
 });
 afterAll(() => node.stop());
 // A sale outdates the answers that the node keeps from other tests.
-beforeEach(async () => void (await sell()));
+beforeEach(async () => {
+  await sell();
+});
 
 /** Replaces the node by one that has no threads, streams or knowledge of long queries. */
 async function replaceNode(): Promise<void> {

@@ -24,7 +24,9 @@ test("a reader thread keeps only the runtime of the code that it has run last", 
   openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, "ab".repeat(32)).close();
   const source = new URL(`data:text/javascript,${encodeURIComponent(WATCHED_READER)}`);
   const worker = new Worker(source, { workerData: dir, execArgv: [] });
-  onTestFinished(async () => void (await worker.terminate()));
+  onTestFinished(async () => {
+    await worker.terminate();
+  });
   for (const version of [1, 2, 1]) {
     const [code, values] = [isolatedToy(version, 0), new MessageChannel().port1];
     const call = { query: { name: "list", input: {} }, context: { height: 1, time: 0, now: 0, version, rules: 8 } };

@@ -1,5 +1,5 @@
 /** Pinned states, compared with a simple model of the chain. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { overlayValues, packValues } from "../../../src/node/queries/pinnedStateOverlay.ts";
 import { ReadInterrupted, StatePins } from "../../../src/node/queries/statePins.ts";
@@ -7,7 +7,7 @@ import { makeLedger } from "../../fixtures/memoryLedger.ts";
 import { rangeOf, testGenesis } from "../../fixtures/naiveChain.ts";
 import { Chain, KEYS } from "./modelChain.ts";
 
-test("A pin keeps its state through later blocks, fork switches and flushes", () => {
+test("A pin keeps its state through later blocks, fork switches and flushes", async () => {
   const step = fc.tuple(fc.constantFrom("grow", "grow", "fork", "commit", "flush", "flush", "pin"), fc.nat(1_000));
   const show = (rows: ReturnType<typeof rangeOf>) => rows.map(({ key, value }) => `${key}=${value.join()}`).join(" ");
   const keepsStates = fc.property(fc.array(step, { minLength: 50, maxLength: 60 }), (steps) => {
@@ -22,7 +22,7 @@ test("A pin keeps its state through later blocks, fork switches and flushes", ()
       }
     }
   });
-  fc.assert(keepsStates, { numRuns: 60, seed: 1, endOnFailure: true });
+  await fc.assert(keepsStates, { numRuns: 60, seed: 1, endOnFailure: true });
 });
 
 test("A read that a flush overtakes gives the saved value", () => {

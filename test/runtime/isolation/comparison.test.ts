@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application } from "../../../chain/execution/application.ts";
@@ -183,7 +183,7 @@ const { expression } = fc.letrec<{ expression: string }>((tie) => {
 });
 
 it("Generated programs give the same receipts and the same state", { tags: ["release"] }, async () => {
-  const receipts = await expectSame(fc.sample(expression, { numRuns: 2_000 }).map((each) => `return ${each}`));
+  const receipts = await expectSame((await fc.sample(expression, { numRuns: 2_000 })).map((each) => `return ${each}`));
   expect(receipts.filter((each) => each.startsWith('{"ok":true')).length).toBeGreaterThan(1_000);
 });
 
@@ -213,7 +213,7 @@ it(
     }));
     // The next test has the one combination for which the released rules give two results.
     const drawn = odd.filter((each) => !(each.includes("defineProperty") && each.includes("repeat(98)")));
-    const values = [...ODD, ...ODD.map((each) => `[${each}, ${each}]`), ...fc.sample(drawn, { numRuns: 200 })];
+    const values = [...ODD, ...ODD.map((each) => `[${each}, ${each}]`), ...(await fc.sample(drawn, { numRuns: 200 }))];
     const receipts = await expectSame(
       values.flatMap((value, index) => [
         `const key = ${value}; state.rows.set(key, ${index}); return [state.rows.get(key), ...state.rows.keys({ from: key, limit: 1 })]`,

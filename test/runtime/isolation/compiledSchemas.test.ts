@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import * as z from "zod";
 import { compileSchema, tryPreview, tryValidate } from "../../../src/runtime/guest/compiledSchemas.ts";
@@ -71,26 +71,30 @@ const generated = fc.letrec<{ schema: z.ZodType; json: unknown }>((tie) => ({
   ),
 }));
 
-it("A compiled schema accepts only what the schema accepts, and gives the same output", { tags: ["release"] }, () => {
-  const inputs = fc.sample(generated.json, { numRuns: 150 });
-  let accepted = 0;
-  for (const schema of fc.sample(generated.schema, { numRuns: 1_000 })) {
-    compile(schema);
-    for (const input of inputs) {
-      const read = tryValidate(schema, input);
-      if (read === undefined) continue;
-      accepted++;
-      const plain = validate(schema, input);
-      expect([read, JSON.stringify(read)], JSON.stringify(input)).toStrictEqual([plain, JSON.stringify(plain)]);
+it(
+  "A compiled schema accepts only what the schema accepts, and gives the same output",
+  { tags: ["release"] },
+  async () => {
+    const inputs = await fc.sample(generated.json, { numRuns: 150 });
+    let accepted = 0;
+    for (const schema of await fc.sample(generated.schema, { numRuns: 1_000 })) {
+      compile(schema);
+      for (const input of inputs) {
+        const read = tryValidate(schema, input);
+        if (read === undefined) continue;
+        accepted++;
+        const plain = validate(schema, input);
+        expect([read, JSON.stringify(read)], JSON.stringify(input)).toStrictEqual([plain, JSON.stringify(plain)]);
+      }
     }
-  }
-  expect(accepted).toBeGreaterThan(3_000);
-});
+    expect(accepted).toBeGreaterThan(3_000);
+  },
+);
 
-it("A preview accepts only what the schema accepts, and gives the same output", { tags: ["release"] }, () => {
-  const inputs = fc.sample(generated.json, { numRuns: 150 }).map((input) => JSON.stringify(input));
+it("A preview accepts only what the schema accepts, and gives the same output", { tags: ["release"] }, async () => {
+  const inputs = (await fc.sample(generated.json, { numRuns: 150 })).map((input) => JSON.stringify(input));
   let accepted = 0;
-  for (const inner of fc.sample(generated.schema, { numRuns: 500 })) {
+  for (const inner of await fc.sample(generated.schema, { numRuns: 500 })) {
     const schema = inner.refine((value) => value !== 1).transform((value) => ({ value }));
     compileSchema(schema, [z as never], { left: 1_000, isPreview: true });
     for (const json of inputs) {
@@ -122,9 +126,10 @@ it.each<[string, () => z.ZodType, unknown]>([
 });
 
 it("Compiling does not change which values a rejected variant freezes", () => {
-  const schema = compile(z.union([z.string().readonly(), z.unknown()]));
-  const results = [tryValidate(schema, {}) ?? validate(schema, {}), validate(schema, {})];
-  expect(results.map((read) => "value" in read && Object.isFrozen(read.value))).toEqual([true, true]);
+  const schema = compile(z.union([z.object({ b: z.string(), a: z.unknown().readonly() }), z.unknown()]));
+  const [first, second] = [{ a: {} }, { a: {} }];
+  const results = [tryValidate(schema, first) ?? validate(schema, first), validate(schema, second)];
+  expect(results.map((read) => "value" in read && Object.isFrozen(read.value.a))).toEqual([true, true]);
 });
 
 it("A schema stays as it is if it has its own validation, is recursive, or comes from another Zod", () => {

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { compileFunction } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { rolldown } from "rolldown";
 import { expect, it } from "vitest";
 import { TransactionFailed } from "../../../chain/execution/application.ts";
@@ -83,9 +83,9 @@ function programOf(choices: readonly number[]): string {
   return expand("var a=0,k='b',o={},log=[];S;S;return[log,a,o]", 3);
 }
 
-it("Rewriting preserves the meaning of generated programs", { tags: ["slow"] }, () => {
+it("Rewriting preserves the meaning of generated programs", { tags: ["slow"] }, async () => {
   let ended = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.noBias(fc.array(fc.nat(9_999), { minLength: 97, maxLength: 97 })), (choices) => {
       const source = programOf(choices);
       try {

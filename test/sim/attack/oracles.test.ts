@@ -66,7 +66,9 @@ describe("the oracles of the guarantees", () => {
   it("Throughput: turns pass without a view change, and the one that replaces a dead leader is seen", () => {
     const cluster = openBftCluster(4, { settings: { tenureBlocks: 2 } });
     cluster.simulation.listeners.push({
-      onSend: (node, _, lane, parts) => void (lane === "urgent" && assertNoViewChange(node.index, parts)),
+      onSend: (node, _, lane, parts) => {
+        if (lane === "urgent") assertNoViewChange(node.index, parts);
+      },
     });
     cluster.growChain(0, 12);
     cluster.advance(500);

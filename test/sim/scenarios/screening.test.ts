@@ -13,9 +13,15 @@ const door = () =>
     .operation("enter", z.object({}), () => undefined);
 const guarded = door()
   .strict()
-  .admit(() => void checks++)
-  .admit((_, { flags }) => void (flags.has("locked") && fail("LOCKED", "the door is locked")))
-  .admit((_, __, { time }) => void (time > closesAt && fail("CLOSED", "it is too late")));
+  .admit(() => {
+    checks++;
+  })
+  .admit((_, { flags }) => {
+    if (flags.has("locked")) fail("LOCKED", "the door is locked");
+  })
+  .admit((_, __, { time }) => {
+    if (time > closesAt) fail("CLOSED", "it is too late");
+  });
 let checks = 0;
 let closesAt = Number.POSITIVE_INFINITY;
 

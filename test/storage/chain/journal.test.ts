@@ -1,7 +1,7 @@
 /** The journal after a crash: torn at any byte, damaged, or in reused room. */
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { replayJournalIfPossible } from "../../../src/storage/chain/journalReplay.ts";
 import {
@@ -178,7 +178,7 @@ test("the room of a journal is used again, also under constant load, and its siz
 test("whenever the process dies, the journal has exactly the durable writes that chain.db lacks", async () => {
   const step = fc.record({ appends: fc.integer({ min: 0, max: 4 }), bytes: fc.nat(300), settles: fc.boolean() });
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 12 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 12 }), async (steps) => {
       const opened = new Opened();
       let number = 0;
       let settled = 0;
@@ -210,7 +210,7 @@ test("a power loss that keeps only some sectors of a write loses no confirmed wr
     const after = readUsedPart();
     after.copy(before, 0, 0, after.indexOf(writeOf(durable, 900)) + 900);
     const sectors = Math.ceil(8_000 / SECTOR);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.boolean(), { minLength: sectors, maxLength: sectors }), (kept) => {
         const torn = Buffer.from(before);
         for (const [sector, isKept] of kept.entries()) {

@@ -68,7 +68,7 @@ const many = (from: number, to: number, value: string | null): Changes =>
     value: value === null ? null : Buffer.from(value),
   }));
 
-test("A reader has the state whenever its pages end, whatever is written between them", () => {
+test("A reader has the state whenever its pages end, whatever is written between them", async () => {
   const run = fc.record({
     from: fc.nat(2_500),
     count: fc.nat(1_500),
@@ -93,7 +93,7 @@ test("A reader has the state whenever its pages end, whatever is written between
     while (last === undefined) last = reader.read();
     expectWhole(last);
   });
-  fc.assert(property, { numRuns: 8 });
+  await fc.assert(property, { numRuns: 8 });
 });
 
 test("A page ends behind large values", () => {

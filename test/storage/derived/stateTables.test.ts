@@ -59,7 +59,7 @@ const LAYOUTS = [
   ["a file of 0.6.0", "DROP TABLE long_values"],
 ];
 
-test.each(LAYOUTS)("Reads of %s answer as a sorted map would, after any changes", (_, layout) => {
+test.each(LAYOUTS)("Reads of %s answer as a sorted map would, after any changes", async (_, layout) => {
   const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID).exec(layout);
   const tables = new StateTables(connection);
   const reader = StateReader.open(dir);
@@ -81,7 +81,7 @@ test.each(LAYOUTS)("Reads of %s answer as a sorted map would, after any changes"
       expect(reader.range(start, end, limit, reverse)).toEqual(modelRange(model, { start, end, limit, reverse }));
     }
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
   reader.close();
   connection.close();
 });

@@ -177,9 +177,9 @@ test("merging rewrites an entry once a level", () => {
   model.expectAllFound(5_003);
 });
 
-test("entries are sorted by prefix, and equal ones keep their order", () => {
+test("entries are sorted by prefix, and equal ones keep their order", async () => {
   const entry = fc.tuple(fc.constantFrom(0, 1, 255, 256, 2 ** 31, 2 ** 32 - 1), fc.constantFrom(0, 5, 2 ** 32 - 1));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(entry, { maxLength: 60 }), (entries) => {
       const words = Uint32Array.from(entries.flatMap(([high, low], at) => [high, low, 0, at]));
       const sorted = sortEntries(words);

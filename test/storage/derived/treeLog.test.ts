@@ -1,5 +1,5 @@
 import { statSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import type { TreeRow } from "../../../chain/state/tree/treeStore.ts";
 import { openWriter } from "../../../src/storage/connection.ts";
@@ -22,7 +22,7 @@ function openTree() {
   return { connection, write, read: createTreeLogReader(connection) };
 }
 
-test("A start finds the newest version of each row, in the log or in the table", () => {
+test("A start finds the newest version of each row, in the log or in the table", async () => {
   const { write, read } = openTree();
   const model = new Map<number, string>();
   const ids = [0, -2, -1, 1, 2, 3];
@@ -32,7 +32,7 @@ test("A start finds the newest version of each row, in the log or in the table",
     applyStateTreeRows(model, rows);
     expect(ids.map(read)).toEqual(ids.map((id) => model.get(id)));
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });
 
 test("A scattered row costs less than a quarter of a page, and the log stays bounded", () => {

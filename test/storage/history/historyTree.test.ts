@@ -26,7 +26,10 @@ test("Proofs follow the backfill, and read few ids once the roots are stored", (
   const irreversible = { ...blocks[SIZE], certificate: new Uint8Array(0), frontier: new Uint8Array(0) };
   createChainDatabase(dir, { chainId: CHAIN_ID, blocks: blocks.slice(1), irreversible });
   const [connection, reader] = [openWriter(getChainDbPath(dir), CHAIN_WRITER_SETTINGS), ChainReader.open(dir)];
-  onTestFinished(() => void [reader.close(), connection.close()]);
+  onTestFinished(() => {
+    reader.close();
+    connection.close();
+  });
   const [tables, roots] = [new ChainTables(connection), new HistoryRootCache(connection)];
   const addEarlier = connection.transaction((from, first) =>
     tables.addBackfilledBlocks(

@@ -26,7 +26,7 @@ function appendToLog(bytes: Uint8Array, stored: () => void): void {
 
 const follower = createServer({ noDelay: true }, (socket) => {
   // Only one write is in flight at a time, so each `data` event is treated as one complete write.
-  socket.on("data", (bytes) => appendToLog(bytes, () => socket.write(".")));
+  socket.on("data", (bytes: Buffer) => appendToLog(bytes, () => socket.write(".")));
 });
 
 function makeLeader() {

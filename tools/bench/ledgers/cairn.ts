@@ -96,7 +96,9 @@ async function connectClerkClient(
   await admin.submit.addAccount({ name: "clerk", roles: ["clerk"], key: key.publicKey }, options);
   return {
     servers: [node],
-    submit: async (name, input) => void (await clerk.submit[name](input, options)),
+    submit: async (name, input) => {
+      await clerk.submit[name](input, options);
+    },
     query: (name, input) => clerk.query[name](input, options),
     stopNode: () => node.stop("SIGTERM"),
     startNode: () => node.start([], command),

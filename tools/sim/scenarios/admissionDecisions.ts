@@ -100,8 +100,9 @@ export function runRandomAdmissionDecisions(seed: number, engine: EngineName): s
   };
   // Check after every step as well: a revoked follower must not be admitted even briefly.
   cluster.simulation.listeners.push({
-    onStep: ({ index }) =>
-      void (steps.at(-1) !== "revoke" && OTHER_PRODUCERS.includes(index) && assertNewestDecisionWins([index], false)),
+    onStep: ({ index }) => {
+      if (steps.at(-1) !== "revoke" && OTHER_PRODUCERS.includes(index)) assertNewestDecisionWins([index], false);
+    },
   });
   while (steps.length < STEPS) {
     const [name, step] = random.pick(Object.entries(spares.length > 0 && random.chance(0.25) ? ofKeys : ofFiles));

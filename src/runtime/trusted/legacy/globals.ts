@@ -52,7 +52,9 @@ function refused(name: string): unknown {
 
 /** Wraps an array or buffer constructor to charge one step per element, which also limits memory. */
 export function sized(Sized: ArrayConstructor | ArrayBufferConstructor | Uint8ArrayConstructor): unknown {
-  const charge = ([size]: readonly unknown[]): void => void (typeof size === "number" && take(size));
+  const charge = ([size]: readonly unknown[]): void => {
+    if (typeof size === "number") take(size);
+  };
   const from = (items: ArrayLike<unknown>, ...rest: readonly unknown[]): unknown => {
     charge([items?.length]);
     return (Sized as ArrayConstructor).from(items, ...(rest as []));

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { concatBytes, toHex, utf8 } from "../../../../base/bytes.ts";
 import { sha256Hex } from "../../../../base/hash.ts";
@@ -85,10 +85,10 @@ const KEY = fc.oneof(
 describe("the tree over the state", () => {
   it.each([0, 10_000, undefined])(
     "The tree depends on nothing but the entries, also if it has memory for %s bytes of them",
-    (bytesMax) => {
+    async (bytesMax) => {
       const change = fc.tuple(KEY, fc.option(fc.nat(3).map((n) => utf8(`${n}`))));
       const blocks = fc.array(fc.array(change, { maxLength: 90 }), { maxLength: 12 });
-      fc.assert(
+      await fc.assert(
         fc.property(blocks, (all) => {
           const model = new Model(bytesMax);
           const before: { readonly tree: StateTree; readonly stateHash: string; readonly state: MemoryState }[] = [];
@@ -213,12 +213,12 @@ describe("proofs of the state", () => {
     }
   });
 
-  it("A proof of a range shows all of its entries, and at most one more at each end", () => {
+  it("A proof of a range shows all of its entries, and at most one more at each end", async () => {
     const bound = fc.oneof(
       fc.nat(2_100).map((n) => `key ${n}`),
       KEY,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(bound, fc.option(bound, { nil: undefined }), (start, end) => {
         const shown = read(model.prove(start, end));
         expect(shown.stateHash).toBe(tree.stateHash);

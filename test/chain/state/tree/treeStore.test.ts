@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { utf8 } from "../../../../base/bytes.ts";
 import { Ledger } from "../../../../chain/ledger.ts";
@@ -141,26 +141,29 @@ it("The branches in memory do not grow with the proofs of an idle chain", () => 
   expect(countBranches(model.state.tree.root)).toBeLessThan(30);
 });
 
-it.each([undefined, 0])("After blocks, forks and crashes, the rows are the flushed tree (%s branches kept)", (kept) => {
-  const prefix = fc.constantFrom("", "k", "k1", "k\xff", "x".repeat(300));
-  const block = fc.tuple(fc.integer({ min: 1, max: 150 }), prefix, fc.constantFrom("a", "b", null));
-  const step = fc.oneof(block, fc.constantFrom("flush", "flush", "slow flush", "undo", "crash"));
-  const property = fc.property(fc.array(step, { minLength: 30, maxLength: 40 }), (steps) => {
-    const model = new Model(listKeys(120), kept);
-    for (const each of steps) {
-      if (typeof each !== "string") model.execute(listKeys(each[0], each[1]), each[2]);
-      else if (each === "flush") model.flush();
-      else if (each === "slow flush") model.flush(() => ["k2", "k10"].forEach((key) => model.execute([key], "c")));
-      else if (each === "crash") model.restart();
-      else if (model.undos.length > 0) model.state.undoBlock(model.undos.pop()!);
-      if (kept === undefined) continue;
-      model.state.trimTree();
-      model.state.getPastTree(model.undos).prove("", undefined, model.base);
-    }
-    expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
-  });
-  fc.assert(property, { numRuns: cases(20) });
-});
+it.each([undefined, 0])(
+  "After blocks, forks and crashes, the rows are the flushed tree (%s branches kept)",
+  async (kept) => {
+    const prefix = fc.constantFrom("", "k", "k1", "k\xff", "x".repeat(300));
+    const block = fc.tuple(fc.integer({ min: 1, max: 150 }), prefix, fc.constantFrom("a", "b", null));
+    const step = fc.oneof(block, fc.constantFrom("flush", "flush", "slow flush", "undo", "crash"));
+    const property = fc.property(fc.array(step, { minLength: 30, maxLength: 40 }), (steps) => {
+      const model = new Model(listKeys(120), kept);
+      for (const each of steps) {
+        if (typeof each !== "string") model.execute(listKeys(each[0], each[1]), each[2]);
+        else if (each === "flush") model.flush();
+        else if (each === "slow flush") model.flush(() => ["k2", "k10"].forEach((key) => model.execute([key], "c")));
+        else if (each === "crash") model.restart();
+        else if (model.undos.length > 0) model.state.undoBlock(model.undos.pop()!);
+        if (kept === undefined) continue;
+        model.state.trimTree();
+        model.state.getPastTree(model.undos).prove("", undefined, model.base);
+      }
+      expect(model.readAll()).toEqual({ rows: model.rows.size, missing: 0, entries: 0 });
+    });
+    await fc.assert(property, { numRuns: cases(20) });
+  },
+);
 
 it.each(["missing", "stale"])("A %s row is built again from its entries, and stored with the next flush", (damage) => {
   for (const [id, old] of new Model(listKeys(300)).rows) {
@@ -200,7 +203,7 @@ it("A long key is stored once, and not with each change below it", () => {
   expect(JSON.stringify(model.flush())).not.toContain("x".repeat(300));
 });
 
-it("The builder gives the root of any entries in order, and none for entries out of order", () => {
+it("The builder gives the root of any entries in order, and none for entries out of order", async () => {
   const key = fc.string({ unit: fc.constantFrom("\0", "a", "b", "\xff"), maxLength: 6 });
   const property = fc.property(fc.uniqueArray(key, { maxLength: 300, size: "max" }), (keys) => {
     const entries = new Map(keys.toSorted().map((each) => [each, utf8(`v${each}`)]));
@@ -208,7 +211,7 @@ it("The builder gives the root of any entries in order, and none for entries out
     for (const entry of entries) builder.add(...entry);
     expect(StateTree.fromRoot(builder.end()!, new LeafCache()).stateHash).toBe(naiveStateHash(entries));
   });
-  fc.assert(property, { numRuns: cases(50) });
+  await fc.assert(property, { numRuns: cases(50) });
   const builder = new TreeBuilder(new LeafCache());
   for (const each of ["a", "a"]) builder.add(each, utf8("1"));
   expect(builder.end()).toBeUndefined();

@@ -167,7 +167,9 @@ class Node {
     peerScore: {
       reportFault: (peer, what) => void this.faults.push([peer, what]),
       onNewMessage: () => undefined,
-      onDuplicate: () => void this.duplicates++,
+      onDuplicate: () => {
+        this.duplicates++;
+      },
     },
     blockIntake: {
       isKnown: (id) => this.known.has(id),

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { SignatureClaim } from "../../../../chain/block/signing.ts";
 import {
@@ -13,7 +13,7 @@ const MAX = 5;
 const MAX_BYTES = 100;
 
 describe("Messages that wait for their signatures", () => {
-  it("Messages leave each queue in the order in which they came, whatever order their checks end in", () => {
+  it("Messages leave each queue in the order in which they came, whatever order their checks end in", async () => {
     const step = fc.record({
       kind: fc.constantFrom("submit", "submit", "checked", "drop"),
       queue: fc.nat(1),
@@ -21,7 +21,7 @@ describe("Messages that wait for their signatures", () => {
       n: fc.nat(9),
       valid: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         /** Batches under way, and which message they are of. */
         let open: { batch: number; item: number }[] = [];

@@ -1,5 +1,5 @@
 /** Download of a snapshot from neighbours that are late or Byzantine, leave, or have deleted it. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { hashSnapshotPart, computeSnapshotRoot } from "../../../../chain/snapshot.ts";
 import {
@@ -237,7 +237,7 @@ describe("fetching a snapshot", () => {
     expect(bench.pull.done?.signed.root.height).toBe(12);
   });
 
-  it("The snapshot is complete and correct if at least one neighbour has it and answers", () => {
+  it("The snapshot is complete and correct if at least one neighbour has it and answers", async () => {
     const behaviour = fc.constantFrom("honest", "silent", "byzantine", "gone", "left");
     const steps = fc.array(behaviour, { minLength: 0, maxLength: 5 });
     const check = (others, count) => {
@@ -261,6 +261,6 @@ describe("fetching a snapshot", () => {
       for (const [index, part] of bench.kept) expect(part).toEqual(snapshot.parts[index]);
       expect(bench.kept.size).toBe(count);
     };
-    fc.assert(fc.property(steps, fc.integer({ min: 1, max: 40 }), check), { seed: 3, numRuns: 200 });
+    await fc.assert(fc.property(steps, fc.integer({ min: 1, max: 40 }), check), { seed: 3, numRuns: 200 });
   });
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { PART_COST_MS } from "../../../../consensus/sync/catchUp/catchUpCosts.ts";
 import { SnapshotSchedule } from "../../../../consensus/sync/catchUp/snapshotSchedule.ts";
@@ -32,7 +32,7 @@ it("A snapshot that no quorum has signed is repeated after growing pauses", () =
   expect(listDue({ signedFrom: 135 })).toEqual([129, 130, 132, 136, 256, 384]);
 });
 
-it("A node that starts at any time makes all snapshots of the others, and at most seven more", () => {
+it("A node that starts at any time makes all snapshots of the others, and at most seven more", async () => {
   const work = fc.array(fc.nat(500), { minLength: 1, maxLength: 50 });
   const property = fc.property(work, fc.integer({ min: 128, max: 383 }), (loads, start) => {
     const workMs = (period: number): number => loads[period % loads.length]!;
@@ -43,5 +43,5 @@ it("A node that starts at any time makes all snapshots of the others, and at mos
     // A node whose last snapshot was smaller misses none either.
     expect(listDue({ workMs, parts: 70 })).toEqual(expect.arrayContaining(others));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

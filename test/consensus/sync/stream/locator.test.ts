@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LOCATOR_MAX } from "../../../../consensus/sync/streamMessages.ts";
 import {
@@ -46,9 +46,9 @@ describe("locators (docs/design/protocol.md, section 3)", () => {
     expect(findForkInterval([], () => true)).toBeUndefined();
   });
 
-  it("Narrowed locators find the nearest common ancestor in few rounds", () => {
+  it("Narrowed locators find the nearest common ancestor in few rounds", async () => {
     const heights = fc.integer({ min: 0, max: 3_000_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(heights, heights, heights, (mineAbove, theirsAbove, fork) => {
         const mine = { head: fork + mineAbove, idAt: chain("mine", fork) };
         const theirs = { head: fork + theirsAbove, idAt: chain("theirs", fork) };

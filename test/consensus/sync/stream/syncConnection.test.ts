@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Block } from "../../../../chain/block/block.ts";
 import type { BlockNode } from "../../../../chain/blockNode.ts";
@@ -63,7 +63,9 @@ class Peer {
       isStreamingLink: () => this.isActive,
       isBlockKnown: (id: string) => this.ledger.get(id) !== undefined,
       wouldDropStreamedBlocks: () => false,
-      onFinalityConflict: () => void this.conflicts++,
+      onFinalityConflict: () => {
+        this.conflicts++;
+      },
     };
     return new SyncConnection(this.chain, output, 0);
   }
@@ -276,18 +278,18 @@ describe("two nodes with different chains (docs/design/protocol.md, section 3)",
     return pair;
   }
 
-  it("Both nodes reach the same head without a timeout, and no block is sent twice", () => {
+  it("Both nodes reach the same head without a timeout, and no block is sent twice", async () => {
     const events = fc.array(
       event.filter(({ kind }) => kind !== "certify"),
       { maxLength: 60 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(branches, events, (shape, chosen) => play(shape, chosen).expectSame()),
       { numRuns: cases(100) },
     );
   });
 
-  it("Both nodes reach the same head if only one knows that a block is irreversible [H2]", () => {
+  it("Both nodes reach the same head if only one knows that a block is irreversible [H2]", async () => {
     const learns = fc.property(branches, fc.array(event, { maxLength: 60 }), (shape, chosen) => {
       const pair = play(shape, chosen);
       pair.now += IDLE_HELLO_MS;
@@ -305,7 +307,7 @@ describe("two nodes with different chains (docs/design/protocol.md, section 3)",
       ],
       ["deliverRight", "produceLeft", "certify", "produceRight"].map((kind) => ({ kind, n: 0 }) as Event),
     ];
-    fc.assert(learns, { numRuns: cases(100), examples: [outranked] });
+    await fc.assert(learns, { numRuns: cases(100), examples: [outranked] });
   });
 
   /** Tells one node that a block of its chain is irreversible. The block descends from the last one that was chosen. */

@@ -66,7 +66,10 @@ describe.each(ENGINE_NAMES)("upgrades under %s", (engine) => {
     let newest = 2;
     let migrations = 0;
     const tested: TestedApplication = {
-      application: () => labels(newest, faulty, () => void migrations++),
+      application: () =>
+        labels(newest, faulty, () => {
+          migrations++;
+        }),
       firstVersion: 1,
       initialState: undefined,
       next: (dice) => ({ payload: utf8(dice.chance(0.3) ? TOUCH : `+${dice.pick(LABELS)}`), author: 0 }),

@@ -570,7 +570,14 @@ it.each([1, 2, 3, 4])(
 describe("a quiet network", () => {
   it("Each producer tells each other once a second that it is there, and does so sooner when something changes", () => {
     let frames = 0;
-    const cluster = openBftCluster(4, { faults: EVEN, listener: { onSend: () => void frames++ } });
+    const cluster = openBftCluster(4, {
+      faults: EVEN,
+      listener: {
+        onSend: () => {
+          frames++;
+        },
+      },
+    });
     cluster.advance(5_000);
     const framesIn = (ms: number): number => {
       frames = 0;

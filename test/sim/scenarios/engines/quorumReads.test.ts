@@ -74,8 +74,9 @@ describe("Linearizable reads under BFT", () => {
     const cluster = settled(4, { followers: 1 });
     let questions = 0;
     cluster.simulation.listeners.push({
-      onSend: (_, to, lane, parts) =>
-        void (to === 0 && decodeWireFrame(lane, parts).kind === "readIndex" && questions++),
+      onSend: (_, to, lane, parts) => {
+        if (to === 0 && decodeWireFrame(lane, parts).kind === "readIndex") questions++;
+      },
     });
     for (let ms = 0; ms < 200; ms++) {
       for (let i = 0; i < 10; i++) cluster.read(4);

@@ -14,7 +14,9 @@ import { withFaultyLeader } from "./faultyLeader.ts";
 const door = application("door", { flags: collection<true>() })
   .operation("lock", z.object({}), (_, { flags }) => flags.set("locked", true))
   .operation("enter", z.object({}), () => undefined)
-  .admit((_, { flags }) => void (flags.has("locked") && fail("LOCKED", "the door is locked")));
+  .admit((_, { flags }) => {
+    if (flags.has("locked")) fail("LOCKED", "the door is locked");
+  });
 
 describe("blocks that never commit", () => {
   it("Only one invalid block of a view makes its transactions disputed, so they cannot keep the next blocks small", () => {

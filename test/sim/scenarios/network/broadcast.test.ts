@@ -169,7 +169,14 @@ it.each([
     let writes = 0;
     const cluster = Cluster.open(producers, {
       engine,
-      listener: { onSend: () => void frames++, onPersist: () => void writes++ },
+      listener: {
+        onSend: () => {
+          frames++;
+        },
+        onPersist: () => {
+          writes++;
+        },
+      },
     });
     cluster.awaitConvergence();
     settleTree(cluster);
