@@ -364,20 +364,10 @@ export class LinkLayer {
       const tunnel = isProxied ? await this.#proxy?.openTunnel(address, this.#stopping.signal) : undefined;
       const timeout = AbortSignal.timeout(limits.handshakeTimeoutMs);
       const signal = AbortSignal.any([timeout, this.#stopping.signal]);
-      // `force` prevents libp2p from returning an existing connection.
+      // `force` prevents libp2p from returning an existing connection, or that of another dial.
       const connection = await this.#tunnels.withTunnel(address, tunnel, () =>
         this.#host.dial(toDialAddress(address, peer), { signal, force: true }),
       );
-      // libp2p merges concurrent dials to one peer, so this connection may already belong to a dial of another address.
-      if (this.#sessions.has(connection.id)) {
-        this.#dialer.onConnectionEnded(
-          target,
-          "duplicateLink",
-          "the peer is dialed at another address",
-          toPeerKey(connection.remotePeer),
-        );
-        return;
-      }
       const session = this.#stopping.signal.aborted ? undefined : this.#createSession(connection, limits);
       if (session === undefined) throw new Error("the connection closed at once");
       this.#targetOf.set(session, target);

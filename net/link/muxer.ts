@@ -62,7 +62,7 @@ export function createBoundedYamux(): () => StreamMuxerFactory {
         const protocols = LANES.map(getLaneProtocol);
         interceptNewStreams(muxer, (stream) => {
           guardNegotiation(stream, protocols);
-          batchWindowUpdates(stream);
+          interceptWindowUpdates(stream);
         });
         return muxer;
       },
@@ -123,19 +123,17 @@ export class HeaderScanner {
   }
 }
 
-interface WindowedStream {
-  /** Maximum number of bytes that the peer may send without an update, and how many of them are left. */
-  readonly recvWindow: number;
-  readonly recvWindowCapacity: number;
-  readonly state: number;
-  sendWindowUpdate(): void;
+/**
+ * Lets the window of a stream grow to its maximum. yamux keeps a window within the limit of the read buffer, which is
+ * low because a stream without a listener fills that buffer. So call this only once the stream has its listener.
+ */
+export function allowFullWindow(stream: Stream): void {
+  stream.maxReadBufferLength = MAX_WINDOW_BYTES;
 }
 
-/**
- * The yamux state of an established stream. In earlier states, window updates must not be delayed, because they carry
- * the flags that open the stream.
- */
-const ESTABLISHED = 3;
+interface WindowedStream {
+  sendWindowUpdate(): void;
+}
 
 const pausedStreams = new WeakSet<Stream>();
 
@@ -149,18 +147,12 @@ export function pauseWindowUpdates(stream: Stream, isPaused: boolean): void {
     (stream as unknown as WindowedStream).sendWindowUpdate();
 }
 
-/**
- * Sends fewer window updates in yamux. The library returns the bytes of each data frame as soon as they are read, with
- * a frame that costs a system call and a packet (@libp2p/yamux 8.0), so a vote would cost two packets. Other yamux
- * libraries wait until half of the window is used, and this code does the same.
- */
-export function batchWindowUpdates(stream: Stream): void {
+/** Makes a stream obey {@link pauseWindowUpdates}. */
+export function interceptWindowUpdates(stream: Stream): void {
   const windowed = stream as unknown as WindowedStream;
   const update = windowed.sendWindowUpdate?.bind(stream);
-  if (update === undefined || !(windowed.recvWindow > 0)) throw new Error("yamux keeps its windows in another way");
+  if (update === undefined) throw new Error("yamux keeps its windows in another way");
   windowed.sendWindowUpdate = () => {
-    if (pausedStreams.has(stream)) return;
-    if (windowed.state === ESTABLISHED && 2 * windowed.recvWindowCapacity > windowed.recvWindow) return;
-    update();
+    if (!pausedStreams.has(stream)) update();
   };
 }

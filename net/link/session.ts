@@ -27,7 +27,7 @@ import {
   decodeInitMessage,
   redactInit,
 } from "./handshakeMessages.ts";
-import { pauseWindowUpdates } from "./muxer.ts";
+import { allowFullWindow, pauseWindowUpdates } from "./muxer.ts";
 import { Outbox } from "./outbox.ts";
 import { Pinger } from "./pinger.ts";
 import type { PeerAdmission, AdmissionSession } from "../peerAdmission.ts";
@@ -214,6 +214,7 @@ export class Session {
     stream.addEventListener("drain", writable);
     stream.addEventListener("idle", writable);
     stream.addEventListener("message", ({ data }) => this.#onData(state, data));
+    allowFullWindow(stream);
     if (lane === "urgent") this.#sendControlFrame(FRAME.init, encodeInit(this.#sentInit));
     this.#tryCompleteHandshake();
   }
