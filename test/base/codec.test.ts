@@ -146,7 +146,7 @@ describe("the codec", () => {
 
 describe("strictness of the codec", () => {
   it("A message with a changed, inserted or removed byte is refused, or it is the encoding of another message", async () => {
-    for (const value of await fc.sample(everythingValue, cases(12))) {
+    for (const value of await fc.sample(everythingValue, { numRuns: cases(12) })) {
       const encoding = everything.encode(value);
       for (let at = 0; at <= encoding.length; at++) {
         const before = encoding.subarray(0, at);

@@ -261,7 +261,7 @@ describe("kv payload encoding", () => {
       }
     };
     const long = [put("key", "v".repeat(200)), put("k".repeat(130), "v".repeat(20_000)), put("a", "")];
-    const samples = [...long.map((one) => [one]), ...(await fc.sample(operations, cases(12)))];
+    const samples = [...long.map((one) => [one]), ...(await fc.sample(operations, { numRuns: cases(12) }))];
     for (const list of samples) {
       const payload = encodeKvPayload(list);
       // All bytes of the structure, and some of a long value.
