@@ -89,6 +89,30 @@ test.each(["stored", undefined])(
   },
 );
 
+test.each([undefined, "behind"])(
+  "Stored bytes with the key %s are done also at a node that gets their block only after them",
+  async (idempotencyKey) => {
+    let rewritten = 0;
+    const behind: Fetch = async (url, init) => {
+      const answer = await fetch(url, init);
+      const text = (await answer.text()).replaceAll('"inChain"', () => (rewritten++, '"irreversible"'));
+      return new Response(text, {
+        status: answer.status,
+        headers: { "cairn-chain": answer.headers.get("cairn-chain") },
+      });
+    };
+    const prepared = await connect().prepare({ refund: { to: `behind ${idempotencyKey}` } }, { idempotencyKey });
+    const { waiting } = await node.client.submit(prepared);
+    const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
+    const client = new CairnClient(node.url, { platform: { fetch: behind } });
+    for (const again of [await client.submit(prepared), ...(await client.submitMany([prepared]))]) {
+      expect(again).toMatchObject({ id: prepared.id, receipt: { result } });
+      expect(again).not.toHaveProperty("waiting");
+    }
+    expect(rewritten).toBe(2);
+  },
+);
+
 test("A repeated request gets its result on a recovered chain, whose application counts other heights", async () => {
   const recovered: Fetch = async (url, init) => {
     const answer = await fetch(url, init);
