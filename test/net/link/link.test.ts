@@ -1,9 +1,10 @@
 // Links between honest nodes over real sockets on loopback (docs/design/network.md, "Links").
 
+import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { pipeline } from "node:stream";
 import type { AddressInfo } from "node:net";
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test } from "vitest";
 import { LANES, LinkError, LinkLayer } from "../../../net/link/index.ts";
 import { toHex } from "../../../base/bytes.ts";
 import { FRAME } from "../../../net/link/frame.ts";
@@ -438,6 +439,26 @@ describe("a target address", () => {
     await Promise.all([a.seen.first("up"), b.seen.first("up")]);
     expect(a.links.listPeers()[0]?.address).toBe(b.address);
     expect([...a.seen.of("refused"), ...b.seen.of("refused"), ...a.seen.of("down")]).toEqual([]);
+  });
+
+  test("Only one of a peer's addresses is dialed if that one connects", async () => {
+    const b = await startNode({ seed: 2 });
+    const a = await startNode({ seed: 1 });
+    for (const address of [b.address, await reserveAddress()]) a.links.setDialTarget(address, b.links.key);
+    await a.seen.first("up");
+    expect(a.links.getStats().dials).toBe(1);
+  });
+
+  test("A peer's silent address does not keep its other one from being dialed", async () => {
+    const silent = createServer((socket) => socket.on("error", () => undefined).resume()).listen(0, "127.0.0.1");
+    onTestFinished(() => void silent.close());
+    await once(silent, "listening");
+    const b = await startNode({ seed: 2 });
+    const a = await startNode({ seed: 1, limits: { firstDialTimeoutMs: 200 } });
+    a.links.setDialTarget(`/ip4/127.0.0.1/tcp/${silent.address().port}`, b.links.key);
+    a.links.setDialTarget(b.address, b.links.key);
+    await a.seen.first("up");
+    expect(a.links.listPeers()[0]?.address).toBe(b.address);
   });
 
   test("An address is not dialed while its peer has a link that the peer dialed", async () => {
