@@ -166,6 +166,13 @@ export class Dialer {
     this.#schedule(target, 0);
   }
 
+  /** Whether a dial that had to wait is still wanted. If it is not, the target is skipped like that of a linked peer. */
+  confirmDial(target: Target): boolean {
+    const isSkipped = target.pinned !== undefined && this.#options.shouldSkipPeer(target.pinned);
+    target.busy = !this.#stopped && !isSkipped && this.#targets.get(target.name) === target;
+    return target.busy;
+  }
+
   onLinkUp(target: Target, peer: PeerKey): void {
     target.learned = peer;
     target.isOwn = false;

@@ -365,6 +365,7 @@ export class LinkLayer {
       this.#dialer.onConnectionEnded(target, "duplicateLink", "the peer is dialed at another address", peer);
       return;
     }
+    if (earlier && !this.#dialer.confirmDial(target)) return;
     const dial = this.#dial(target, peer);
     if (peer === undefined || this.#pendingDials.has(peer)) return;
     this.#pendingDials.set(peer, dial);

@@ -461,6 +461,20 @@ describe("a target address", () => {
     expect(a.links.listPeers()[0]?.address).toBe(b.address);
   });
 
+  test("An address that is removed while its dial waits for another one is not dialed", async () => {
+    const silent = createServer().listen(0, "127.0.0.1");
+    onTestFinished(() => void silent.close());
+    await once(silent, "listening");
+    const [a, b] = [await startNode({ seed: 1 }), await startNode({ seed: 2 })];
+    const first = `/ip4/127.0.0.1/tcp/${silent.address().port}`;
+    for (const address of [first, b.address]) a.links.setDialTarget(address, b.links.key);
+    const [socket] = await once(silent, "connection");
+    for (const address of [first, b.address]) a.links.removeDialTarget(address);
+    socket.destroy();
+    await expect.poll(() => a.links.getStats().dialFailures).toBe(1);
+    expect(a.links.getStats().dials).toBe(1);
+  });
+
   test("An address is not dialed while its peer has a link that the peer dialed", async () => {
     const [a, b] = await linkedPair({ seed: 1 }, { seed: 2 });
     b.links.setDialTarget(a.address, a.links.key);
