@@ -2,7 +2,7 @@
  * Dials the given addresses and keeps links to them. After a failure it waits with exponential backoff and full jitter.
  * An address that fails many times is tried only rarely (circuit breaker: closed, open, half-open). A DNS name
  * is not dialed itself: each of its addresses is a target of its own, and the name is looked up again with every redial.
- * Only a proxy gets the name itself.
+ * Only a proxy gets the name itself. The addresses of one peer are dialed in turn, because it refuses a second link.
  */
 
 import { computeBackoffMs } from "../../base/backoff.ts";
@@ -52,6 +52,8 @@ export interface Target {
   timer: NodeJS.Timeout | undefined;
   /** Whether a dial or handshake is under way, or the link is up. */
   busy: boolean;
+  /** Whether `timer` ends a wait for the dial of the same peer at another address. */
+  awaitsTurn: boolean;
   linkedAtMs: number | undefined;
 }
 
@@ -160,17 +162,11 @@ export class Dialer {
       lastError: undefined,
       timer: undefined,
       busy: false,
+      awaitsTurn: false,
       linkedAtMs: undefined,
     };
     this.#targets.set(name, target);
     this.#schedule(target, 0);
-  }
-
-  /** Whether a dial that had to wait is still wanted. If it is not, the target is skipped like that of a linked peer. */
-  confirmDial(target: Target): boolean {
-    const isSkipped = target.pinned !== undefined && this.#options.shouldSkipPeer(target.pinned);
-    target.busy = !this.#stopped && !isSkipped && this.#targets.get(target.name) === target;
-    return target.busy;
   }
 
   onLinkUp(target: Target, peer: PeerKey): void {
@@ -186,6 +182,8 @@ export class Dialer {
   /** Schedules the next dial after a dial, handshake or link has ended. */
   onConnectionEnded(target: Target, reason: CloseReason, detail: string, peer?: PeerKey): void {
     target.busy = false;
+    const next = this.#listPeerTargets(target).find(({ awaitsTurn }) => awaitsTurn);
+    if (next !== undefined) this.#schedule(next, 0);
     if (peer !== undefined) target.learned = peer;
     target.isOwn = reason === "selfLink";
     const livedMs = target.linkedAtMs === undefined ? undefined : performance.now() - target.linkedAtMs;
@@ -234,12 +232,21 @@ export class Dialer {
     }));
   }
 
-  /** Lists the peer keys that answered at the configured addresses; undefined until every such address has answered. */
+  /**
+   * Lists the peer keys that answered at the configured addresses; undefined until every such address has answered. A
+   * peer that is configured with several addresses answers for all of them, because the others are not dialed then.
+   */
   listConfiguredPeers(): PeerKey[] | undefined {
-    const peers = this.#dialed
-      .filter(({ origin, isOwn }) => origin === "configured" && isOwn !== true)
-      .map(({ learned }) => learned);
+    const configured = this.#dialed.filter(({ origin, isOwn }) => origin === "configured" && isOwn !== true);
+    const answered = new Set(configured.map(({ learned }) => learned));
+    const peers = configured.map(({ learned, pinned }) => learned ?? (answered.has(pinned) ? pinned : undefined));
     return peers.every((peer) => peer !== undefined) ? peers : undefined;
+  }
+
+  /** Lists the targets that expect the same peer as `target`, without the DNS names that are only looked up. */
+  #listPeerTargets({ pinned }: Target): Target[] {
+    if (pinned === undefined) return [];
+    return [...this.#targets.values()].filter((each) => each.pinned === pinned && !isLookedUp(each));
   }
 
   /** All dial targets, with each DNS name replaced by its addresses. */
@@ -290,8 +297,11 @@ export class Dialer {
   }
 
   #attemptDial(target: Target): void {
-    const { shouldSkipPeer, isAtPeerLimit, dial, resolve } = this.#options;
+    const { limits, shouldSkipPeer, isAtPeerLimit, dial, resolve } = this.#options;
     const peer = getTargetPeer(target);
+    // A target waits only once, so that a silent address cannot keep the others from being dialed.
+    const mayWait = !target.awaitsTurn && !isLookedUp(target);
+    target.awaitsTurn = false;
     // Skip a linked peer without rescheduling: it is dialed again when its link goes down.
     if (target.busy || (peer !== undefined && shouldSkipPeer(peer))) return;
     if (isAtPeerLimit()) {
@@ -299,13 +309,23 @@ export class Dialer {
       this.#reschedule(target);
       return;
     }
+    if (mayWait && this.#listPeerTargets(target).some(({ busy }) => busy)) {
+      target.awaitsTurn = true;
+      this.#schedule(target, limits.firstDialTimeoutMs);
+      return;
+    }
     if (target.breaker === "open") target.breaker = "halfOpen";
     target.busy = true;
-    if (isDnsAddress(target.address) && !target.isProxied) return resolve(target);
+    if (isLookedUp(target)) return resolve(target);
     // After a failure, resolve the DNS name again: the peer may have moved to another address.
     if (target.resolvedFrom !== undefined && target.failures > 0) this.#schedule(target.resolvedFrom, 0);
     dial(target, target.pinned);
   }
+}
+
+/** Whether a target is a DNS name whose addresses are dialed in its place. */
+function isLookedUp({ address, isProxied }: Target): boolean {
+  return isDnsAddress(address) && !isProxied;
 }
 
 function toDiscoveredTargetName(address: string, peer: PeerKey): string {

@@ -7,7 +7,6 @@
  * link is dropped right after it comes up.
  */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Connection, Libp2p, Stream } from "@libp2p/interface";
 import { computeBackoffMs } from "../../base/backoff.ts";
 import { RecentMap } from "../../base/recentMap.ts";
@@ -76,8 +75,6 @@ export class LinkLayer {
   readonly #counters = new LinkCounters();
   readonly #failureLog = new ConnectFailureLog();
   readonly #stopping = new AbortController();
-  /** A dial that is under way, by peer. */
-  readonly #pendingDials = new Map<PeerKey, Promise<boolean>>();
   /** All open connections, by libp2p's connection id. */
   readonly #sessions = new Map<string, Session>();
   /** The session that is the link to a peer, or that this side has chosen to become it. */
@@ -142,7 +139,7 @@ export class LinkLayer {
       log: options.log,
       random: options.random ?? Math.random,
       isProxied: (address) => proxy?.isUsedFor(address) === true,
-      dial: (target, peer) => void this.#dialOnce(target, peer),
+      dial: (target, peer) => void this.#dial(target, peer),
       resolve: (target) => void this.#resolveDnsTarget(target),
       shouldSkipPeer: (peer) => this.#off.has(peer) || this.#selectedSessions.has(peer),
       isAtPeerLimit: () => this.#selectedSessions.size >= options.maxPeers,
@@ -358,23 +355,7 @@ export class LinkLayer {
     }
   }
 
-  /** Dials unless a dial of the same peer at another address connects first. A silent address holds it up only briefly. */
-  async #dialOnce(target: Target, peer: PeerKey | undefined): Promise<void> {
-    const earlier = peer === undefined ? undefined : this.#pendingDials.get(peer);
-    if (earlier && (await Promise.race([earlier, sleep(this.#limits.firstDialTimeoutMs, false, { ref: false })]))) {
-      this.#dialer.onConnectionEnded(target, "duplicateLink", "the peer is dialed at another address", peer);
-      return;
-    }
-    if (earlier && !this.#dialer.confirmDial(target)) return;
-    const dial = this.#dial(target, peer);
-    if (peer === undefined || this.#pendingDials.has(peer)) return;
-    this.#pendingDials.set(peer, dial);
-    await dial;
-    this.#pendingDials.delete(peer);
-  }
-
-  /** @returns whether it has connected */
-  async #dial(target: Target, peer: PeerKey | undefined): Promise<boolean> {
+  async #dial(target: Target, peer: PeerKey | undefined): Promise<void> {
     this.#counters.dials += 1;
     const { address, isProxied, failures } = target;
     const limits = { ...this.#limits };
@@ -391,10 +372,8 @@ export class LinkLayer {
       if (session === undefined) throw new Error("the connection closed at once");
       this.#targetOf.set(session, target);
       await session.openStreams();
-      return true;
     } catch (error) {
       this.#onDialFailed(target, error);
-      return false;
     }
   }
 

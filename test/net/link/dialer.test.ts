@@ -15,6 +15,7 @@ class Bench {
   addresses: readonly string[] = [];
   readonly dials: { readonly target: Target; readonly peer: PeerKey | undefined; readonly atMs: number }[] = [];
   readonly linked = new Set<PeerKey>();
+  isFull = false;
   readonly dialer = new Dialer({
     limits: DEFAULT_LIMITS,
     log: () => undefined,
@@ -22,7 +23,7 @@ class Bench {
     dial: (target, peer) => void this.dials.push({ target, peer, atMs: performance.now() }),
     resolve: (target) => this.dialer.onDnsResolved(target, this.addresses),
     shouldSkipPeer: (peer) => this.linked.has(peer),
-    isAtPeerLimit: () => false,
+    isAtPeerLimit: () => this.isFull,
     isProxied: () => false,
   });
 
@@ -41,6 +42,8 @@ class Bench {
     return next && next.atMs - now;
   }
 }
+
+const dialed = ({ dials }: Bench): string[] => dials.map(({ target }) => target.address);
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] }));
 afterEach(() => void vi.useRealTimers());
@@ -208,7 +211,6 @@ describe("an announced address", () => {
 describe("A DNS name", () => {
   const NAME = "/dns/nodes.test/tcp/26600";
   const [V4, V6] = [ADDRESS, "/ip6/2001:db8::1/tcp/26600"];
-  const dialed = ({ dials }: Bench): string[] => dials.map(({ target }) => target.address);
 
   test("Each address of a name is dialed, and the name is looked up again at a redial and while all links are up", () => {
     const made = new Bench();
@@ -230,8 +232,73 @@ describe("A DNS name", () => {
     const made = new Bench();
     made.addresses = Array.from({ length: 200 }, (_, i) => `/ip4/192.0.2.${i}/tcp/26600`);
     made.dialer.addDiscoveredAddress(NAME, A);
-    vi.advanceTimersByTime(10);
+    vi.advanceTimersByTime(2 * redialMaxMs);
     expect(made.dials.map(({ peer }) => peer)).toEqual([A, A, A, A]);
+  });
+});
+
+describe("A peer with several addresses", () => {
+  const ADDRESSES = [ADDRESS, "/ip4/192.0.2.2/tcp/26600", "/ip4/192.0.2.3/tcp/26600"];
+  const { firstDialTimeoutMs } = DEFAULT_LIMITS;
+
+  /** Returns a bench that is dialing the first address. */
+  function dialFirst(): Bench {
+    const made = new Bench();
+    made.roll = 0.5;
+    for (const address of ADDRESSES) made.dialer.setConfiguredAddress(address, A);
+    vi.advanceTimersByTime(0);
+    expect(dialed(made)).toEqual([ADDRESS]);
+    return made;
+  }
+
+  test("is dialed at the next address as soon as one fails", () => {
+    const made = dialFirst();
+    expect([made.fail("connectionLost", 1), made.fail("connectionLost", 1)]).toEqual([0, 0]);
+    expect(dialed(made)).toEqual(ADDRESSES);
+  });
+
+  test("is dialed at all addresses after the time of a first dial, however many are silent", () => {
+    const made = dialFirst();
+    vi.advanceTimersByTime(firstDialTimeoutMs - 1);
+    expect(dialed(made)).toEqual([ADDRESS]);
+    vi.advanceTimersByTime(1);
+    expect(dialed(made)).toEqual(ADDRESSES);
+  });
+
+  test("does not delay the dial of another peer", () => {
+    const made = dialFirst();
+    made.dialer.setConfiguredAddress("/ip4/192.0.2.4/tcp/26600", B);
+    vi.advanceTimersByTime(0);
+    expect(made.dials.map(({ peer }) => peer)).toEqual([A, B]);
+  });
+
+  test("is dialed at once at the address of its DNS name", () => {
+    const made = new Bench();
+    made.addresses = ADDRESSES;
+    made.dialer.setConfiguredAddress("/dns/nodes.test/tcp/26600", A);
+    vi.advanceTimersByTime(10);
+    expect(dialed(made)).toEqual([ADDRESS]);
+  });
+
+  test.each([
+    ["it is linked", (made) => made.linked.add(A)],
+    ["the node has all its links", (made) => (made.isFull = true)],
+    ["the addresses are removed", (made) => ADDRESSES.forEach((address) => made.dialer.remove(address))],
+    ["the node stops", (made) => made.dialer.stop()],
+  ])("is not dialed at the waiting addresses once %s", (_, change) => {
+    const made = dialFirst();
+    change(made);
+    expect(made.fail()).toBeUndefined();
+  });
+
+  test("answers for all its configured addresses at one of them, but not at an announced one", () => {
+    const made = dialFirst();
+    made.dialer.addDiscoveredAddress("/ip4/192.0.2.4/tcp/26600", A);
+    vi.advanceTimersByTime(firstDialTimeoutMs);
+    made.dialer.onLinkUp(made.dials.find(({ target }) => target.origin === "learned").target, A);
+    expect(made.dialer.listConfiguredPeers()).toBeUndefined();
+    made.dialer.onLinkUp(made.dials[1].target, A);
+    expect(made.dialer.listConfiguredPeers()).toEqual([A, A, A]);
   });
 });
 

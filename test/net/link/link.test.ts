@@ -1,10 +1,9 @@
 // Links between honest nodes over real sockets on loopback (docs/design/network.md, "Links").
 
-import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { pipeline } from "node:stream";
 import type { AddressInfo } from "node:net";
-import { afterEach, describe, expect, onTestFinished, test } from "vitest";
+import { afterEach, describe, expect, test } from "vitest";
 import { LANES, LinkError, LinkLayer } from "../../../net/link/index.ts";
 import { toHex } from "../../../base/bytes.ts";
 import { FRAME } from "../../../net/link/frame.ts";
@@ -449,30 +448,11 @@ describe("a target address", () => {
     expect(a.links.getStats().dials).toBe(1);
   });
 
-  test("A peer's silent address does not keep its other one from being dialed", async () => {
-    const silent = createServer((socket) => socket.on("error", () => undefined).resume()).listen(0, "127.0.0.1");
-    onTestFinished(() => void silent.close());
-    await once(silent, "listening");
-    const b = await startNode({ seed: 2 });
-    const a = await startNode({ seed: 1, limits: { firstDialTimeoutMs: 200 } });
-    a.links.setDialTarget(`/ip4/127.0.0.1/tcp/${silent.address().port}`, b.links.key);
-    a.links.setDialTarget(b.address, b.links.key);
-    await a.seen.first("up");
-    expect(a.links.listPeers()[0]?.address).toBe(b.address);
-  });
-
-  test("An address that is removed while its dial waits for another one is not dialed", async () => {
-    const silent = createServer().listen(0, "127.0.0.1");
-    onTestFinished(() => void silent.close());
-    await once(silent, "listening");
+  test("A peer answers for its dead address too, also if that is listed first", async () => {
     const [a, b] = [await startNode({ seed: 1 }), await startNode({ seed: 2 })];
-    const first = `/ip4/127.0.0.1/tcp/${silent.address().port}`;
-    for (const address of [first, b.address]) a.links.setDialTarget(address, b.links.key);
-    const [socket] = await once(silent, "connection");
-    for (const address of [first, b.address]) a.links.removeDialTarget(address);
-    socket.destroy();
-    await expect.poll(() => a.links.getStats().dialFailures).toBe(1);
-    expect(a.links.getStats().dials).toBe(1);
+    for (const address of [await reserveAddress(), b.address]) a.links.setDialTarget(address, b.links.key);
+    await a.seen.first("up");
+    expect(a.links.listConfiguredPeers()).toEqual([b.links.key, b.links.key]);
   });
 
   test("An address is not dialed while its peer has a link that the peer dialed", async () => {
