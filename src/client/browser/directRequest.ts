@@ -2,7 +2,3 @@
 export function sendDirectly(): undefined {
   return undefined;
 }
-
-export function canBypassFetch(): boolean {
-  return false;
-}
