@@ -140,6 +140,11 @@ export function formatRequestStepLine(step: RequestStep): string {
   return [line, ...describeApproversAndDecliners(step)].join(", ");
 }
 
+/** Whether a request with this status has ended without running its operation. */
+export function isUnexecutedEnd(status: unknown): boolean {
+  return status !== "executed" && END_STATUSES.includes(status);
+}
+
 /** Returns one line for each approval request in a receipt, and for each approval that failed or was skipped. */
 export function describeApprovalOutcomes(receipt: unknown): string[] {
   return [...requestStepsOf(receipt).map(formatRequestStepLine), ...describeFailedApprovals(receipt)];

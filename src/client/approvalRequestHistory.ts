@@ -89,15 +89,15 @@ export async function fetchRequestHistory(
 }
 
 /**
- * Fetches the receipt of the transaction that has ended a request; undefined if the node lacks it.
+ * Fetches the transaction that has ended a request; undefined if the node lacks it.
  * @param endHeight the field of `requestStatus`, which also counts the blocks of the chains before a recovery
  */
-export async function fetchEndingReceipt(
+export async function fetchEndingTransaction(
   request: string,
   endHeight: unknown,
   genesis: Readonly<Record<string, unknown>>,
   get: (path: string) => Promise<unknown>,
-): Promise<unknown> {
+): Promise<SearchAnswer["transactions"][number] | undefined> {
   const { applicationHeight = 0 } = Object(genesis["continues"]) as { readonly applicationHeight?: number };
   if (!isNonNegativeInteger(endHeight) || endHeight <= applicationHeight) return undefined;
   const height = endHeight - applicationHeight;
@@ -107,7 +107,7 @@ export async function fetchEndingReceipt(
       : Promise.reject(error as Error),
   );
   const [found] = (page as SearchAnswer | undefined)?.transactions ?? [];
-  return found?.height === height ? found.receipt : undefined;
+  return found?.height === height ? found : undefined;
 }
 
 function approvesRequest(request: string, operation: unknown): boolean {

@@ -3,7 +3,7 @@ import { isHexId, isObject, isText } from "../../base/jsonGuards.ts";
 import { type Ended, requestStepsOf, type Waiting } from "../application/approvalRequestSteps.ts";
 import { CONFLICTING_CALL, IDEMPOTENCY_KEY } from "../application/idempotency/keyedCalls.ts";
 import { stringifySorted } from "../application/json.ts";
-import { fetchEndingReceipt } from "../client/approvalRequestHistory.ts";
+import { fetchEndingTransaction } from "../client/approvalRequestHistory.ts";
 import { ClientError } from "../client/index.ts";
 import { type Answer, Problem, STATUS } from "./answers.ts";
 import { type Caller, requirePermission } from "./callers.ts";
@@ -90,7 +90,7 @@ async function fetchExecution(
   const withLimit = () => ({ timeoutMs: Math.max(1, deadline - Date.now()) });
   const genesis = await client.genesis({ ...withLimit(), initialState: false });
   const get = (path: string) => client.get(path, withLimit());
-  const steps = requestStepsOf(await fetchEndingReceipt(request, endHeight, genesis, get));
+  const steps = requestStepsOf((await fetchEndingTransaction(request, endHeight, genesis, get))?.receipt);
   return steps.find((step): step is Ended => step.request === request && "input" in step);
 }
 

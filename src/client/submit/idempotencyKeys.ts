@@ -26,8 +26,9 @@ import {
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import type { QueryOptions } from "../typedApplication.ts";
+import type { CallPeriod } from "./callPeriod.ts";
 import { readKeyedOperations } from "./keyedOperations.ts";
-import { hasOldRequests, type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
+import { isOld, type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
 import { findWaitingRequests, type RequestReader, updateRequests } from "./repeatedRequests.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
@@ -61,9 +62,14 @@ const isKeyUse = objectWith<KeyUse>({ id: isHexId, height: isNonNegativeInteger,
  * because a node's refusal, and code without keys, look at no key. Without its receipt, a transaction may have failed.
  * The same bytes may also have opened a request long ago.
  */
-export function mayBeRepetition(outcome: Outcome): boolean {
-  if (outcome.status === "irreversible") return outcome.receipt === undefined || hasOldRequests(outcome);
+export function mayBeRepetition(outcome: Outcome, draft: Draft): boolean {
+  if (mayHaveOldRequests(outcome, draft)) return true;
+  if (outcome.status === "irreversible") return outcome.receipt === undefined;
   return outcome.status !== "accepted" && outcome.status !== "included";
+}
+
+function mayHaveOldRequests(outcome: Outcome, { isNew }: Draft): boolean {
+  return !isNew && "waiting" in outcome;
 }
 
 export class IdempotencyKeys {
@@ -96,10 +102,10 @@ export class IdempotencyKeys {
 
   /**
    * Replaces the outcome of a transaction that has not succeeded by that of an earlier one with its key and operations.
-   * A transaction that was sent again, with a key or without, gets the present state of its requests.
+   * A transaction that may have been sent before, with a key or without, gets the present state of its requests.
    * @throws ClientError ALREADY_DONE if no node has that outcome, OUTCOME_UNKNOWN if no node tells in time whether there is one
    */
-  async findFirstOutcome(outcome: Outcome, draft: Draft, patience: Patience): Promise<Outcome> {
+  async findFirstOutcome(outcome: Outcome, draft: Draft, period: CallPeriod, patience: Patience): Promise<Outcome> {
     const keyed = readKeyedCall(draft.transaction.bytes, draft.author);
     if (keyed === undefined && draft.isNew) return outcome;
     const unknown = (why: string) =>
@@ -108,10 +114,13 @@ export class IdempotencyKeys {
       if (error.code === "ABORTED" || error.code === "ALREADY_DONE") throw error;
       throw unknown(`Its approvals are unknown: ${error.message}`);
     };
-    if (outcome.status === "irreversible" && hasOldRequests(outcome)) {
-      const updated = await updateRequests(outcome, this.#createRequestReader(patience)).catch(explain);
+    if (mayHaveOldRequests(outcome, draft)) {
+      const placed = outcome as Placed;
+      const ifFirst = isOld(placed) ? undefined : period;
+      if (await ifFirst?.hasBlock(placed.height, patience)) return placed;
+      const updated = await updateRequests(placed, this.#createRequestReader(patience), ifFirst).catch(explain);
       if (updated !== undefined) return updated;
-      if (keyed === undefined) throw createAlreadyDoneError(outcome);
+      if (keyed === undefined) throw createAlreadyDoneError(placed);
     }
     if (keyed === undefined) return outcome;
     const minHeight = "height" in outcome && outcome.chainId === undefined ? outcome.height : 0;
@@ -189,10 +198,19 @@ export class IdempotencyKeys {
       get,
       getGenesis: () => get("/v1/genesis", { accept: WITHOUT_INITIAL_STATE }),
       query: (name, input) =>
-        retry(() => sendQuery({ name, input: JSON.stringify(input) }, { ...how, linearizable: true }, caller)).then(
+        retry(() =>
+          sendQuery(
+            { name, input: JSON.stringify(input) },
+            { ...how, linearizable: true, batcher: this.#batcher },
+            caller,
+          ),
+        ).then(
           ({ result }) => result,
           // An application without version 2 of accounts lacks the query, or has another of that name.
-          (error: ClientError) => (NO_SUCH_QUERY.has(error.details.nodeCode) ? undefined : Promise.reject(error)),
+          (error: ClientError) =>
+            error.details.applicationCode !== undefined || NO_SUCH_QUERY.has(error.details.nodeCode)
+              ? undefined
+              : Promise.reject(error),
         ),
     };
   }

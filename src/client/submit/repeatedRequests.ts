@@ -3,9 +3,15 @@
  * transaction's receipt says "waiting" for ever, and its key says "used" even while the operation has not run.
  */
 import { isObject } from "../../../base/jsonGuards.ts";
-import { describeRequestStep, type Ended, type Waiting } from "../../application/approvalRequestSteps.ts";
+import {
+  describeRequestStep,
+  type Ended,
+  isUnexecutedEnd,
+  type Waiting,
+} from "../../application/approvalRequestSteps.ts";
 import { stringifySorted } from "../../application/json.ts";
-import { fetchEndingReceipt } from "../approvalRequestHistory.ts";
+import { fetchEndingTransaction } from "../approvalRequestHistory.ts";
+import type { CallPeriod } from "./callPeriod.ts";
 import type { Placed } from "./outcome.ts";
 
 /** Maximum number of pages of waiting requests that are searched for one call. */
@@ -24,9 +30,15 @@ type Fields = Readonly<Record<string, unknown>>;
 /**
  * Gives an outcome the results of the requests that have been executed since. A request that has ended without running stays
  * in `waiting`, so that nobody takes it for done, and gets a warning.
+ * @param period of a call that may be the first submission. A request that is executed within it stays in `waiting`, so
+ * that a quick approver does not change the answer
  * @returns undefined if a request has been executed, and no node has its result
  */
-export async function updateRequests(first: Placed, reader: RequestReader): Promise<Placed | undefined> {
+export async function updateRequests(
+  first: Placed,
+  reader: RequestReader,
+  period?: CallPeriod,
+): Promise<Placed | undefined> {
   const { waiting: steps = [], ...outcome } = first;
   if (steps.length === 0 || !isObject(first.receipt)) return first;
   let { result } = first.receipt as Fields;
@@ -34,11 +46,15 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
   for (const step of steps) {
     const { request } = step;
     const now = Object(await reader.query("requestStatus", { request })) as Fields;
-    const { status = "waiting", blockedBy } = now;
-    if (status === "executed") {
-      const genesis = await reader.getGenesis();
-      const ending = Object(await fetchEndingReceipt(request, now["endHeight"], genesis, reader.get)) as Fields;
-      const approval = findExecution(ending["result"], request);
+    const { status, blockedBy, endHeight } = now;
+    // An application with version 1 of accounts can have its own query of that name, with other fields and statuses.
+    if (status === "executed" && endHeight !== undefined) {
+      const ending = await fetchEndingTransaction(request, endHeight, await reader.getGenesis(), reader.get);
+      if (ending && period?.hasTime(ending.time)) {
+        waiting.push(step);
+        continue;
+      }
+      const approval = findExecution((Object(ending?.receipt) as Fields)["result"], request);
       if (approval === undefined) return undefined;
       // The outcomes of `approveEach` lack these fields of an approval.
       result = replaceApproval(result, request, { approvedBy: now["approvedBy"], missing: 0, ...approval });
@@ -46,7 +62,7 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
     }
     waiting.push(step);
     // A request that only the present code blocks shows as void, but waits again under earlier code.
-    if (status !== "waiting" && blockedBy === undefined)
+    if (isUnexecutedEnd(status) && blockedBy === undefined)
       warnings.push(`${step.operation} ${describeRequestStep({ ...step, status } as Ended)} (request ${request})`);
   }
   return {

@@ -342,8 +342,6 @@ export class Submission<T extends SubmissionItem> {
         item.mayBeAccepted = true;
         return;
       case "placed":
-        // A node that catches up takes an old transaction for a new one, and reports its block when it gets there.
-        if (item.wasKnown) markAsOld(reply.placed);
         item.settled = toOutcomeIfStatusReached(reply.placed, wait);
         item.mayBeAccepted = true;
         return;

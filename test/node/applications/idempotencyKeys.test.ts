@@ -5,7 +5,8 @@ import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { toHex } from "../../../base/bytes.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
-import { application } from "../../../src/application/index.ts";
+import * as v1 from "../../../src/accounts/v1/index.ts";
+import { application, fail } from "../../../src/application/index.ts";
 import { CairnClient, newSigner } from "../../../src/client/index.ts";
 import { parseBinaryBatch } from "../../../src/http/json/batchParser.ts";
 import { readNodeKey } from "../../../src/keys.ts";
@@ -89,29 +90,78 @@ test.each(["stored", undefined])(
   },
 );
 
-test.each([undefined, "behind"])(
-  "Stored bytes with the key %s are done also at a node that gets their block only after them",
-  async (idempotencyKey) => {
-    let rewritten = 0;
-    const behind: Fetch = async (url, init) => {
-      const answer = await fetch(url, init);
-      const text = (await answer.text()).replaceAll('"inChain"', () => (rewritten++, '"irreversible"'));
-      return new Response(text, {
-        status: answer.status,
-        headers: { "cairn-chain": answer.headers.get("cairn-chain") },
-      });
-    };
-    const prepared = await connect().prepare({ refund: { to: `behind ${idempotencyKey}` } }, { idempotencyKey });
-    const { waiting } = await node.client.submit(prepared);
+test.each([
+  [undefined, "irreversible"],
+  ["behind", "irreversible"],
+  [undefined, "included"],
+  ["behind early", "included"],
+])(
+  "A request with the key %s is done also at a node that only later gets its block, and calls it %s",
+  async (idempotencyKey, wait) => {
+    const prepared = await connect().prepare({ refund: { to: `${idempotencyKey} ${wait}` } }, { idempotencyKey });
+    const { waiting } = await node.client.submit(JSON.parse(JSON.stringify(prepared)));
     const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
+    const behind = changeReplies((reply) => ({ ...reply, status: wait }));
     const client = new CairnClient(node.url, { platform: { fetch: behind } });
-    for (const again of [await client.submit(prepared), ...(await client.submitMany([prepared]))]) {
-      expect(again).toMatchObject({ id: prepared.id, receipt: { result } });
+    // Only the stored copy was sent, so the prepared object looks like a first submission.
+    for (const again of [await client.submit(prepared, { wait }), ...(await client.submitMany([prepared], { wait }))]) {
+      expect(again).toMatchObject({ id: prepared.id, status: wait, receipt: { result } });
       expect(again).not.toHaveProperty("waiting");
     }
-    expect(rewritten).toBe(2);
   },
 );
+
+test.each([
+  ["says that it waits", "its block was made during the call", {}],
+  ["says that it waits", "only the approval's block shows its time", { hidesBlocks: true }],
+  ["is done", "the client's clock is behind", { shiftMs: -600_000 }],
+  ["is done", "the client's clock is ahead", { shiftMs: 600_000 }],
+  ["is done", "the node knew its bytes", { status: "inChain" }],
+])("A request that is approved during its submission %s if %s", async (told, to, situation) => {
+  const { shiftMs = 0, status = "irreversible", hidesBlocks } = situation;
+  const { bytes } = await connect().prepare({ refund: { to } });
+  const approveFirst: Fetch = async (url, init) => {
+    if (hidesBlocks && url.includes("/v1/blocks")) return answerError(410, "BLOCKS_GONE");
+    const answer = await fetch(url, init);
+    if (!url.includes("/transactions/batch")) return answer;
+    const reply = await answer.json();
+    await connect(bob).submit.approve({ request: reply.receipt.result.request });
+    return Response.json({ ...reply, status });
+  };
+  const client = new CairnClient(node.url, { platform: { fetch: approveFirst, now: () => Date.now() + shiftMs } });
+  const { waiting, receipt } = await client.submit(bytes);
+  expect([waiting?.length, receipt.result.status]).toEqual(
+    told === "is done" ? [undefined, "executed"] : [1, "waiting"],
+  );
+  expect(await countPaid(to)).toBe(1);
+});
+
+test("The first submission of many stored requests needs no query, and one read for each block", async () => {
+  const prepare = async (_, i) => (await connect().prepare({ refund: { to: `stored ${i}` } })).bytes;
+  const stored = await Promise.all(Array.from({ length: 20 }, prepare));
+  const reads: string[] = [];
+  const noting: Fetch = (url, init) => (url.includes("/batch") || reads.push(new URL(url).pathname), fetch(url, init));
+  const outcomes = await new CairnClient(node.url, { platform: { fetch: noting } }).submitMany(stored);
+  expect(outcomes.map(({ waiting }) => waiting.length)).toEqual(stored.map(() => 1));
+  expect(reads).toEqual([...new Set(outcomes.map(({ height }) => height))].map(() => "/v1/blocks"));
+});
+
+test("A request of version 1 of accounts waits, whatever the application's own query requestStatus answers", async () => {
+  let answer: (() => unknown) | undefined;
+  const old = application("old", {})
+    .use(v1.accounts())
+    .operation("refund", z.object({}), v1.approvedBy(2, "admin"), () => undefined)
+    .query("requestStatus", z.object({ request: z.string() }), () => answer?.());
+  const other = await startSoleNode(join(root, "old"), old, { organisations });
+  onTestFinished(other.stop);
+  for (answer of [() => fail("NOT_FOUND", "no"), () => ({ status: "open" }), () => ({ status: "executed" })]) {
+    const { bytes } = await other.client.for(old, { signer: ann }).prepare({ refund: {} });
+    await other.client.submit(bytes);
+    const outcome = await other.client.submit(bytes);
+    expect(outcome).toMatchObject({ status: "irreversible", waiting: [{ operation: "refund" }] });
+    expect(outcome).not.toHaveProperty("warning");
+  }
+});
 
 test("A repeated request gets its result on a recovered chain, whose application counts other heights", async () => {
   const recovered: Fetch = async (url, init) => {
