@@ -44,6 +44,8 @@ const DECLARATIONS = [
 ];
 /** These only allocate a buffer or a table. */
 const ALLOCATIONS = ["WireWriter", "SlabAllocator", "ScratchBuffer", "Uint8Array.from", "TextDecoder"];
+/** With these, @noble/post-quantum constructs hybrid key exchanges that age does not use. */
+const KEY_EXCHANGES = ["QSF", "createKitchenSink", "ecdhKem"];
 
 const lightApart = {
   name: "light-apart",
@@ -65,7 +67,7 @@ for (const [name, input] of Object.entries(ENTRIES)) {
     treeshake: {
       moduleSideEffects: false,
       propertyReadSideEffects: false,
-      manualPureFunctions: [...DECLARATIONS, ...ALLOCATIONS],
+      manualPureFunctions: [...DECLARATIONS, ...ALLOCATIONS, ...KEY_EXCHANGES],
     },
     tsconfig: false,
   });
