@@ -11,8 +11,8 @@ const { redialMinMs, redialMaxMs, breakerFailures, breakerOpenMs, stableLinkMs, 
 /** Dialer whose dials end as the test says. All random numbers are `roll`. */
 class Bench {
   roll = 0;
-  /** Addresses of every DNS name. */
-  addresses: readonly string[] = [];
+  /** Addresses of every DNS name. Without them, a lookup never ends. */
+  addresses: readonly string[] | undefined;
   readonly dials: { readonly target: Target; readonly peer: PeerKey | undefined; readonly atMs: number }[] = [];
   readonly linked = new Set<PeerKey>();
   isFull = false;
@@ -21,7 +21,7 @@ class Bench {
     log: () => undefined,
     random: () => this.roll,
     dial: (target, peer) => void this.dials.push({ target, peer, atMs: performance.now() }),
-    resolve: (target) => this.dialer.onDnsResolved(target, this.addresses),
+    resolve: (target) => this.addresses && this.dialer.onDnsResolved(target, this.addresses),
     shouldSkipPeer: (peer) => this.linked.has(peer),
     isAtPeerLimit: () => this.isFull,
     isProxied: () => false,
@@ -272,11 +272,18 @@ describe("A peer with several addresses", () => {
     expect(made.dials.map(({ peer }) => peer)).toEqual([A, B]);
   });
 
-  test("is dialed at once at the address of its DNS name", () => {
-    const made = new Bench();
-    made.addresses = ADDRESSES;
+  test("has its DNS name looked up during a dial", () => {
+    const made = dialFirst();
+    made.addresses = ["/ip4/192.0.2.4/tcp/26600"];
     made.dialer.setConfiguredAddress("/dns/nodes.test/tcp/26600", A);
     vi.advanceTimersByTime(10);
+    expect(made.dialer.listTargets().map(({ address }) => address)).toEqual([...ADDRESSES, ...made.addresses]);
+  });
+
+  test("is dialed while the lookup of its DNS name lasts", () => {
+    const made = new Bench();
+    for (const address of ["/dns/nodes.test/tcp/26600", ADDRESS]) made.dialer.setConfiguredAddress(address, A);
+    vi.advanceTimersByTime(0);
     expect(dialed(made)).toEqual([ADDRESS]);
   });
 
