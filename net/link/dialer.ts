@@ -311,7 +311,8 @@ export class Dialer {
     }
     if (mayWait && this.#listPeerTargets(target).some(({ busy }) => busy)) {
       target.awaitsTurn = true;
-      this.#schedule(target, limits.firstDialTimeoutMs);
+      // Commands give a peer the time of one first dial to answer. Half of it is left for the addresses that wait.
+      this.#schedule(target, limits.firstDialTimeoutMs / 2);
       return;
     }
     if (target.breaker === "open") target.breaker = "halfOpen";

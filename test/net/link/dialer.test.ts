@@ -257,9 +257,9 @@ describe("A peer with several addresses", () => {
     expect(dialed(made)).toEqual(ADDRESSES);
   });
 
-  test("is dialed at all addresses after the time of a first dial, however many are silent", () => {
+  test("is dialed at all addresses after half the time of a first dial, however many are silent", () => {
     const made = dialFirst();
-    vi.advanceTimersByTime(firstDialTimeoutMs - 1);
+    vi.advanceTimersByTime(firstDialTimeoutMs / 2 - 1);
     expect(dialed(made)).toEqual([ADDRESS]);
     vi.advanceTimersByTime(1);
     expect(dialed(made)).toEqual(ADDRESSES);
