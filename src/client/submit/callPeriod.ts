@@ -1,47 +1,51 @@
 /**
  * Tells whether a block was made during a submit call. A node that catches up answers resent bytes like new ones, so only
- * the time tells a first submission from a repetition. If the clocks disagree, the block counts as older, and the client
- * asks for the present state of its requests.
+ * the time tells a first submission from a repetition.
  */
 import { isObject } from "../../../base/jsonGuards.ts";
+import type { ClientError } from "../errors.ts";
 import { createResponseParser, readWithFailover } from "../request/failoverReads.ts";
-import type { HttpCaller } from "../request/httpRequest.ts";
+import { type HttpCaller, TIME_ERROR_MS } from "../request/httpRequest.ts";
 import type { Patience } from "../request/retryUntil.ts";
 
+interface BlockPage {
+  readonly blocks?: readonly { readonly header?: { readonly time?: number } }[];
+}
+
 export class CallPeriod {
-  /** Start of the call, ms since the epoch. */
+  /** Start of the call by this machine's clock, ms since the epoch. */
   readonly calledAt: number;
   readonly #caller: HttpCaller;
   /** The answers by height, which the transactions of a batch share. */
-  #blocks: Map<number, Promise<boolean>> | undefined;
+  #blocks: Map<number, Promise<boolean | undefined>> | undefined;
 
   constructor(caller: HttpCaller) {
     this.#caller = caller;
     this.calledAt = caller.platform.now();
   }
 
+  /**
+   * Whether a block's time is after the start of the call, by the nodes' clocks. The time of a chain that is ahead of this
+   * machine may stand still, and then makes every block look new, so no block counts.
+   */
   hasTime(time: number): boolean {
-    return this.calledAt <= time && time <= this.#caller.platform.now();
+    const { aheadMs } = this.#caller;
+    return aheadMs <= TIME_ERROR_MS && this.calledAt + aheadMs <= time;
   }
 
-  /** Resolves to false also if no node shows the block. */
-  hasBlock(height: number, patience: Patience): Promise<boolean> {
-    const blocks = (this.#blocks ??= new Map<number, Promise<boolean>>());
-    if (!blocks.has(height))
-      blocks.set(
-        height,
-        this.#fetchBlockTime(height, patience).then(
-          (time) => this.hasTime(time),
-          () => false,
-        ),
-      );
-    return blocks.get(height) as Promise<boolean>;
+  /** Resolves to false also if a node lacks the block, and to undefined if none answers. */
+  hasBlock(height: number, patience: Patience): Promise<boolean | undefined> {
+    const answer = this.#blocks?.get(height) ?? this.#readBlock(height, patience);
+    (this.#blocks ??= new Map()).set(height, answer);
+    return answer;
   }
 
-  async #fetchBlockTime(height: number, patience: Patience): Promise<number> {
+  #readBlock(height: number, patience: Patience): Promise<boolean | undefined> {
     const path = `/v1/blocks?from=${height}&limit=1&transactions=false`;
     const how = { ...patience, onStale: () => undefined };
-    const { blocks } = await readWithFailover(path, how, this.#caller, createResponseParser(isObject));
-    return (blocks as [{ readonly header: { readonly time: number } }])[0].header.time;
+    return readWithFailover(path, how, this.#caller, createResponseParser(isObject)).then(
+      ({ blocks }: BlockPage) => this.hasTime(blocks?.[0]?.header?.time ?? 0),
+      ({ details }: ClientError) => (details.nodeCode === "BLOCKS_GONE" ? false : undefined),
+    );
   }
 }

@@ -36,6 +36,7 @@ import type { Draft } from "./unsentTransaction.ts";
 /** Pause between two looks at a first transaction that is not irreversible yet, ms. */
 const POLL_MS = 200;
 const DONE_TEXT = "already done by transaction";
+const UNCONFIRMED_TEXT = "if this transaction was submitted before, its requests may have ended; no node has told";
 const KEYLESS_TEXT = "The code in force has no idempotency keys, so no node can tell until they return";
 
 /** An idempotency key with the public key of its signer. */
@@ -117,7 +118,10 @@ export class IdempotencyKeys {
     if (mayHaveOldRequests(outcome, draft)) {
       const placed = outcome as Placed;
       const ifFirst = isOld(placed) ? undefined : period;
-      if (await ifFirst?.hasBlock(placed.height, patience)) return placed;
+      const isFirst = ifFirst !== undefined && (await ifFirst.hasBlock(placed.height, patience));
+      if (isFirst) return placed;
+      // The node has called the transaction new, so its outcome is certain although no node answers any more.
+      if (isFirst === undefined) return { warning: UNCONFIRMED_TEXT, ...placed };
       const updated = await updateRequests(placed, this.#createRequestReader(patience), ifFirst).catch(explain);
       if (updated !== undefined) return updated;
       if (keyed === undefined) throw createAlreadyDoneError(placed);

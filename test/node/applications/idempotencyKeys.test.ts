@@ -91,18 +91,23 @@ test.each(["stored", undefined])(
 );
 
 test.each([
-  [undefined, "irreversible"],
-  ["behind", "irreversible"],
-  [undefined, "included"],
-  ["behind early", "included"],
+  [undefined, "irreversible", 0],
+  ["behind", "irreversible", -90_000],
+  [undefined, "included", 90_000],
+  ["behind early", "included", -500],
 ])(
-  "A request with the key %s is done also at a node that only later gets its block, and calls it %s",
-  async (idempotencyKey, wait) => {
+  "A request with the key %s is done also at a node that only later gets its block, calls it %s, and differs by %i ms from the client's clock",
+  async (idempotencyKey, wait, shiftMs) => {
     const prepared = await connect().prepare({ refund: { to: `${idempotencyKey} ${wait}` } }, { idempotencyKey });
     const { waiting } = await node.client.submit(JSON.parse(JSON.stringify(prepared)));
     const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
-    const behind = changeReplies((reply) => ({ ...reply, status: wait }));
-    const client = new CairnClient(node.url, { platform: { fetch: behind } });
+    const aMinuteLater = () => Date.now() + 60_000;
+    const behind: Fetch = async (url, init) => {
+      const answer = await fetch(url, init);
+      const headers = { "cairn-chain": answer.headers.get("cairn-chain"), "cairn-time": `${aMinuteLater()}` };
+      return new Response((await answer.text()).replace('"inChain"', `"${wait}"`), { status: answer.status, headers });
+    };
+    const client = new CairnClient(node.url, { platform: { fetch: behind, now: () => aMinuteLater() + shiftMs } });
     // Only the stored copy was sent, so the prepared object looks like a first submission.
     for (const again of [await client.submit(prepared, { wait }), ...(await client.submitMany([prepared], { wait }))]) {
       expect(again).toMatchObject({ id: prepared.id, status: wait, receipt: { result } });
@@ -114,8 +119,8 @@ test.each([
 test.each([
   ["says that it waits", "its block was made during the call", {}],
   ["says that it waits", "only the approval's block shows its time", { hidesBlocks: true }],
-  ["is done", "the client's clock is behind", { shiftMs: -600_000 }],
-  ["is done", "the client's clock is ahead", { shiftMs: 600_000 }],
+  ["says that it waits", "the client's clock is ahead", { shiftMs: 600_000 }],
+  ["is done", "the chain's time is ahead, and may stand still", { shiftMs: -600_000 }],
   ["is done", "the node knew its bytes", { status: "inChain" }],
 ])("A request that is approved during its submission %s if %s", async (told, to, situation) => {
   const { shiftMs = 0, status = "irreversible", hidesBlocks } = situation;
@@ -144,6 +149,17 @@ test("The first submission of many stored requests needs no query, and one read 
   const outcomes = await new CairnClient(node.url, { platform: { fetch: noting } }).submitMany(stored);
   expect(outcomes.map(({ waiting }) => waiting.length)).toEqual(stored.map(() => 1));
   expect(reads).toEqual([...new Set(outcomes.map(({ height }) => height))].map(() => "/v1/blocks"));
+});
+
+test("The first submission of a request keeps its outcome, with a warning, if the node is gone afterwards", async () => {
+  const gone: Fetch = (url, init) =>
+    url.includes("/batch") ? fetch(url, init) : Promise.reject(new TypeError("gone"));
+  const prepared = await connect().prepare({ refund: { to: "last answer" } });
+  expect(await new CairnClient(node.url, { platform: { fetch: gone } }).submit(prepared)).toMatchObject({
+    status: "irreversible",
+    waiting: [{ operation: "refund" }],
+    warning: expect.stringContaining("may have ended"),
+  });
 });
 
 test("A request of version 1 of accounts waits, whatever the application's own query requestStatus answers", async () => {
