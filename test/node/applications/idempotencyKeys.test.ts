@@ -134,7 +134,8 @@ test.each([
     return Response.json({ ...reply, status });
   };
   const client = new CairnClient(node.url, { platform: { fetch: approveFirst, now: () => Date.now() + shiftMs } });
-  const { waiting, receipt } = await client.submit(bytes);
+  const { waiting, receipt, warning } = await client.submit(bytes);
+  expect(warning).toBeUndefined();
   expect([waiting?.length, receipt.result.status]).toEqual(
     told === "is done" ? [undefined, "executed"] : [1, "waiting"],
   );
