@@ -5,7 +5,7 @@
 import { isObject } from "../../../base/jsonGuards.ts";
 import type { ClientError } from "../errors.ts";
 import { createResponseParser, readWithFailover } from "../request/failoverReads.ts";
-import { type HttpCaller, TIME_ERROR_MS } from "../request/httpRequest.ts";
+import type { HttpCaller } from "../request/httpRequest.ts";
 import type { Patience } from "../request/retryUntil.ts";
 
 interface BlockPage {
@@ -16,21 +16,24 @@ export class CallPeriod {
   /** Start of the call by this machine's clock, ms since the epoch. */
   readonly calledAt: number;
   readonly #caller: HttpCaller;
+  /** The offset of the nodes' clocks at the start, if a node had answered by then. */
+  readonly #earlierAheadMs: number | undefined;
   /** The answers by height, which the transactions of a batch share. */
   #blocks: Map<number, Promise<boolean | undefined>> | undefined;
 
   constructor(caller: HttpCaller) {
     this.#caller = caller;
     this.calledAt = caller.platform.now();
+    this.#earlierAheadMs = caller.chainId === undefined ? undefined : caller.aheadMs;
   }
 
   /**
-   * Whether a block's time is after the start of the call, by the nodes' clocks. The time of a chain that is ahead of this
-   * machine may stand still, and then makes every block look new, so no block counts.
+   * Whether a block's time is after the start of the call, by the nodes' clocks. A time that stands still would make every
+   * block look new, so none counts then. The offsets before and after the call differ if this machine's clock is set.
    */
   hasTime(time: number): boolean {
-    const { aheadMs } = this.#caller;
-    return aheadMs <= TIME_ERROR_MS && this.calledAt + aheadMs <= time;
+    const { aheadMs, isChainAhead } = this.#caller;
+    return !isChainAhead && this.calledAt + Math.max(aheadMs, this.#earlierAheadMs ?? aheadMs) <= time;
   }
 
   /** Resolves to false also if a node lacks the block, and to undefined if none answers. */

@@ -91,25 +91,29 @@ test.each(["stored", undefined])(
 );
 
 test.each([
-  [undefined, "irreversible", 0],
-  ["behind", "irreversible", -90_000],
-  [undefined, "included", 90_000],
-  ["behind early", "included", -500],
+  [undefined, "irreversible", 0, 0],
+  ["behind", "irreversible", -90_000, 0],
+  [undefined, "included", 90_000, 0],
+  ["behind early", "included", -90_000, 90_000],
 ])(
-  "A request with the key %s is done also at a node that only later gets its block, calls it %s, and differs by %i ms from the client's clock",
-  async (idempotencyKey, wait, shiftMs) => {
+  "A request with the key %s is done also at a node that only later gets its block, and calls it %s (the client's clock: %i ms off, set by %i ms)",
+  async (idempotencyKey, wait, shiftMs, stepMs) => {
     const prepared = await connect().prepare({ refund: { to: `${idempotencyKey} ${wait}` } }, { idempotencyKey });
     const { waiting } = await node.client.submit(JSON.parse(JSON.stringify(prepared)));
     const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
     const aMinuteLater = () => Date.now() + 60_000;
     const behind: Fetch = async (url, init) => {
       const answer = await fetch(url, init);
-      const headers = { "cairn-chain": answer.headers.get("cairn-chain"), "cairn-time": `${aMinuteLater()}` };
+      const [time, date] = [aMinuteLater(), new Date(aMinuteLater()).toUTCString()];
+      const headers = { "cairn-chain": answer.headers.get("cairn-chain"), "cairn-time": `${time}`, date };
+      if (url.includes("/transactions/batch")) shiftMs += stepMs;
       return new Response((await answer.text()).replace('"inChain"', `"${wait}"`), { status: answer.status, headers });
     };
     const client = new CairnClient(node.url, { platform: { fetch: behind, now: () => aMinuteLater() + shiftMs } });
+    await client.status();
+    const how = { wait, timeoutMs: 600_000 };
     // Only the stored copy was sent, so the prepared object looks like a first submission.
-    for (const again of [await client.submit(prepared, { wait }), ...(await client.submitMany([prepared], { wait }))]) {
+    for (const again of [await client.submit(prepared, how), ...(await client.submitMany([prepared], how))]) {
       expect(again).toMatchObject({ id: prepared.id, status: wait, receipt: { result } });
       expect(again).not.toHaveProperty("waiting");
     }
@@ -120,15 +124,18 @@ test.each([
   ["says that it waits", "its block was made during the call", {}],
   ["says that it waits", "only the approval's block shows its time", { hidesBlocks: true }],
   ["says that it waits", "the client's clock is ahead", { shiftMs: 600_000 }],
-  ["is done", "the chain's time is ahead, and may stand still", { shiftMs: -600_000 }],
+  ["says that it waits", "the client's clock is behind", { shiftMs: -600_000 }],
+  ["is done", "the chain's time is ahead of the node's clock", { date: new Date(Date.now() - 600_000).toUTCString() }],
+  ["is done", "the chain's time is ahead of the only clock that is known", { shiftMs: -600_000, date: "" }],
   ["is done", "the node knew its bytes", { status: "inChain" }],
 ])("A request that is approved during its submission %s if %s", async (told, to, situation) => {
-  const { shiftMs = 0, status = "irreversible", hidesBlocks } = situation;
+  const { shiftMs = 0, status = "irreversible", hidesBlocks, date } = situation;
   const { bytes } = await connect().prepare({ refund: { to } });
   const approveFirst: Fetch = async (url, init) => {
     if (hidesBlocks && url.includes("/v1/blocks")) return answerError(410, "BLOCKS_GONE");
     const answer = await fetch(url, init);
-    if (!url.includes("/transactions/batch")) return answer;
+    const headers = { ...Object.fromEntries(answer.headers), ...(date !== undefined && { date }) };
+    if (!url.includes("/transactions/batch")) return new Response(answer.body, { status: answer.status, headers });
     const reply = await answer.json();
     await connect(bob).submit.approve({ request: reply.receipt.result.request });
     return Response.json({ ...reply, status });
