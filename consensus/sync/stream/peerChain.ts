@@ -8,6 +8,8 @@ export class PeerChain {
   readonly known: PeerKnownBlocks;
   readonly announced: AnnouncedBlocks;
   #helloHead: BlockRef | undefined;
+  /** The last streamed block and the newest announcement as they were at the peer's newest hello, which outdates them. */
+  #outdated: readonly (BlockRef | undefined)[] = [];
   #view = 0;
   #lastSent: BlockRef | undefined;
   #lastReceived: BlockRef | undefined;
@@ -21,7 +23,9 @@ export class PeerChain {
 
   /** The peer's head by its own messages. Blocks sent to the peer are ignored, as they may not be on its best chain. */
   get shownHead(): BlockRef | undefined {
-    return [this.#lastReceived, this.announced.newest].reduce(getGreaterRef, this.#helloHead);
+    return [this.#lastReceived, this.announced.newest]
+      .filter((block) => !this.#outdated.includes(block))
+      .reduce(getGreaterRef, this.#helloHead);
   }
   /** The head of the best chain that the peer is known to have. */
   get head(): BlockRef | undefined {
@@ -44,8 +48,10 @@ export class PeerChain {
     return this.known.getKnownHeight();
   }
 
-  onHello(head: BlockRef): void {
+  /** @param isNew false for a repeated hello, which may be older than the blocks that have come since */
+  onHello(head: BlockRef, isNew: boolean): void {
     this.#refreshKnownBlocks();
+    if (isNew) this.#outdated = [this.#lastReceived, this.announced.newest];
     this.#helloHead = head;
     this.#view = Math.max(this.#view, head.view);
   }

@@ -153,10 +153,11 @@ export class SyncConnection {
     const conflicting = this.#chain.findConflictingId(hello);
     if (conflicting !== undefined)
       return this.#out.onFinalityConflict(hello.certified.height, hello.certified.id, conflicting);
-    this.#peer.onHello(hello.head);
+    const isNew = before === undefined || hello.seq > before.seq;
+    this.#peer.onHello(hello.head, isNew);
     this.#hellos.onHello(hello);
     this.#progressAt = now;
-    if (before === undefined || hello.seq > before.seq) {
+    if (isNew) {
       // While the peer is ahead, only `openStream` releases a withheld echo, because this step may still start a range
       // sync.
       if (!this.#chain.hasPeerFinalizedMore(hello)) this.#hellos.releaseEcho();

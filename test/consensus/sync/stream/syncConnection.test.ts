@@ -307,7 +307,17 @@ describe("two nodes with different chains (docs/design/protocol.md, section 3)",
       ],
       ["deliverRight", "produceLeft", "certify", "produceRight"].map((kind) => ({ kind, n: 0 }) as Event),
     ];
-    await fc.assert(learns, { numRuns: cases(100), examples: [outranked] });
+    // The right node streams a block of a later view, and then leaves that branch. The left node must not wait for it.
+    const abandoned: [Branch[], Event[]] = [
+      [
+        { from: 0, length: 5, step: 0, holders: 3 },
+        { from: 0, length: 1, step: 1, holders: 2 },
+      ],
+      ["deliverRight", "deliverLeft", "deliverLeft", 8, "deliverRight", "deliverLeft", 5].map(
+        (each) => (typeof each === "number" ? { kind: "certify", n: each } : { kind: each, n: 0 }) as Event,
+      ),
+    ];
+    await fc.assert(learns, { numRuns: cases(100), examples: [outranked, abandoned] });
   });
 
   /** Tells one node that a block of its chain is irreversible. The block descends from the last one that was chosen. */
