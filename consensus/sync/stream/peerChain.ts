@@ -8,8 +8,8 @@ export class PeerChain {
   readonly known: PeerKnownBlocks;
   readonly announced: AnnouncedBlocks;
   #helloHead: BlockRef | undefined;
-  /** The last streamed block and the newest announcement as they were at the peer's newest hello, which outdates them. */
-  #outdated: readonly (BlockRef | undefined)[] = [];
+  /** The last streamed block and the newest announcement as they were at the peer's newest hello. */
+  #beforeHello: readonly (BlockRef | undefined)[] = [];
   #view = 0;
   #lastSent: BlockRef | undefined;
   #lastReceived: BlockRef | undefined;
@@ -23,8 +23,15 @@ export class PeerChain {
 
   /** The peer's head by its own messages. Blocks sent to the peer are ignored, as they may not be on its best chain. */
   get shownHead(): BlockRef | undefined {
+    return [this.#lastReceived, this.announced.newest].reduce(getGreaterRef, this.#helloHead);
+  }
+  /**
+   * The peer's head by its newest hello and later messages, because earlier ones may be of a branch that it has left. It
+   * is no bound for the status: a hello lacks the blocks that still execute, and can be handled after later messages.
+   */
+  get headSinceHello(): BlockRef | undefined {
     return [this.#lastReceived, this.announced.newest]
-      .filter((block) => !this.#outdated.includes(block))
+      .filter((block) => !this.#beforeHello.includes(block))
       .reduce(getGreaterRef, this.#helloHead);
   }
   /** The head of the best chain that the peer is known to have. */
@@ -51,7 +58,7 @@ export class PeerChain {
   /** @param isNew false for a repeated hello, which may be older than the blocks that have come since */
   onHello(head: BlockRef, isNew: boolean): void {
     this.#refreshKnownBlocks();
-    if (isNew) this.#outdated = [this.#lastReceived, this.announced.newest];
+    if (isNew) this.#beforeHello = [this.#lastReceived, this.announced.newest];
     this.#helloHead = head;
     this.#view = Math.max(this.#view, head.view);
   }

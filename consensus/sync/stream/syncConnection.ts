@@ -361,7 +361,7 @@ export class SyncConnection {
 
   /** Stops waiting for the peer's better chain once that chain has arrived, from any peer. */
   #endWaitIfCaughtUp(): void {
-    const head = this.#peer.shownHead;
+    const head = this.#peer.headSinceHello;
     const { theirs, isEchoWithheld } = this.#hellos;
     // Keep waiting while this node delays acknowledging the peer's Hello, which is then stale. Acting on it would send
     // the peer its own blocks.

@@ -331,6 +331,17 @@ describe("two nodes with different chains (docs/design/protocol.md, section 3)",
     peer.certify(chosen.id);
   }
 
+  it("An announced block counts as the peer's head also after a hello that does not have it yet", () => {
+    const line = grow(root, 25, 1);
+    const pair = pairOf(line.slice(0, 5), line.slice(0, 5));
+    pair.open();
+    pair.run();
+    pair.left.connection.onAnnouncement({ id: line[24].id, view: 1, height: 25 }, 0);
+    pair.right.connection.tick(IDLE_HELLO_MS);
+    pair.run();
+    expect(pair.left.connection.peerHeight).toBe(25);
+  });
+
   it("Two nodes with the same chain become idle after one matched pair of hellos [H1]", () => {
     const line = grow(root, 5, 1);
     const pair = pairOf(line, line);
