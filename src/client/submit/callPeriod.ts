@@ -16,24 +16,29 @@ export class CallPeriod {
   /** Start of the call by this machine's clock, ms since the epoch. */
   readonly calledAt: number;
   readonly #caller: HttpCaller;
-  /** The offset of the nodes' clocks at the start, if a node had answered by then. */
-  readonly #earlierAheadMs: number | undefined;
+  /** Start of the call by a clock that nobody sets, ms. */
+  readonly #monotonicStart: number;
   /** The answers by height, which the transactions of a batch share. */
   #blocks: Map<number, Promise<boolean | undefined>> | undefined;
 
   constructor(caller: HttpCaller) {
     this.#caller = caller;
     this.calledAt = caller.platform.now();
-    this.#earlierAheadMs = caller.chainId === undefined ? undefined : caller.aheadMs;
+    this.#monotonicStart = this.#readMonotonicClock();
   }
 
   /**
    * Whether a block's time is after the start of the call, by the nodes' clocks. A time that stands still would make every
-   * block look new, so none counts then. The offsets before and after the call differ if this machine's clock is set.
+   * block look new, so none counts then.
    */
   hasTime(time: number): boolean {
-    const { aheadMs, isChainAhead } = this.#caller;
-    return !isChainAhead && this.calledAt + Math.max(aheadMs, this.#earlierAheadMs ?? aheadMs) <= time;
+    const { aheadMs, isChainAhead, platform } = this.#caller;
+    const elapsedMs = this.#readMonotonicClock() - this.#monotonicStart;
+    return !isChainAhead && Math.floor(platform.now() + aheadMs - elapsedMs) <= time;
+  }
+
+  #readMonotonicClock(): number {
+    return typeof performance === "object" ? performance.now() : this.#caller.platform.now();
   }
 
   /** Resolves to false also if a node lacks the block, and to undefined if none answers. */

@@ -110,7 +110,6 @@ test.each([
       return new Response((await answer.text()).replace('"inChain"', `"${wait}"`), { status: answer.status, headers });
     };
     const client = new CairnClient(node.url, { platform: { fetch: behind, now: () => aMinuteLater() + shiftMs } });
-    await client.status();
     const how = { wait, timeoutMs: 600_000 };
     // Only the stored copy was sent, so the prepared object looks like a first submission.
     for (const again of [await client.submit(prepared, how), ...(await client.submitMany([prepared], how))]) {
@@ -125,7 +124,8 @@ test.each([
   ["says that it waits", "only the approval's block shows its time", { hidesBlocks: true }],
   ["says that it waits", "the client's clock is ahead", { shiftMs: 600_000 }],
   ["says that it waits", "the client's clock is behind", { shiftMs: -600_000 }],
-  ["is done", "the chain's time is ahead of the node's clock", { date: new Date(Date.now() - 600_000).toUTCString() }],
+  ["says that it waits", "a proxy's clock is behind", { date: new Date(0).toUTCString() }],
+  ["is done", "the chain's time is ahead of both clocks", { shiftMs: -600_000, date: new Date(1e12).toUTCString() }],
   ["is done", "the chain's time is ahead of the only clock that is known", { shiftMs: -600_000, date: "" }],
   ["is done", "the node knew its bytes", { status: "inChain" }],
 ])("A request that is approved during its submission %s if %s", async (told, to, situation) => {
