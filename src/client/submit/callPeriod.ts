@@ -8,6 +8,9 @@ import { createResponseParser, readWithFailover } from "../request/failoverReads
 import type { HttpCaller } from "../request/httpRequest.ts";
 import type { Patience } from "../request/retryUntil.ts";
 
+/** The real clock is kept, because fake timers replace it by one that stands still while the nodes' time goes on. */
+const readMonotonicClock = typeof performance === "object" ? performance.now.bind(performance) : Date.now;
+
 interface BlockPage {
   readonly blocks?: readonly { readonly header?: { readonly time?: number } }[];
 }
@@ -17,14 +20,13 @@ export class CallPeriod {
   readonly calledAt: number;
   readonly #caller: HttpCaller;
   /** Start of the call by a clock that nobody sets, ms. */
-  readonly #monotonicStart: number;
+  readonly #monotonicStart = readMonotonicClock();
   /** The answers by height, which the transactions of a batch share. */
   #blocks: Map<number, Promise<boolean | undefined>> | undefined;
 
   constructor(caller: HttpCaller) {
     this.#caller = caller;
     this.calledAt = caller.platform.now();
-    this.#monotonicStart = this.#readMonotonicClock();
   }
 
   /**
@@ -33,12 +35,8 @@ export class CallPeriod {
    */
   hasTime(time: number): boolean {
     const { aheadMs, isChainAhead, platform } = this.#caller;
-    const elapsedMs = this.#readMonotonicClock() - this.#monotonicStart;
+    const elapsedMs = readMonotonicClock() - this.#monotonicStart;
     return !isChainAhead && Math.floor(platform.now() + aheadMs - elapsedMs) <= time;
-  }
-
-  #readMonotonicClock(): number {
-    return typeof performance === "object" ? performance.now() : this.#caller.platform.now();
   }
 
   /** Resolves to false also if a node lacks the block, and to undefined if none answers. */
