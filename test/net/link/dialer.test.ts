@@ -251,13 +251,13 @@ describe("A peer with several addresses", () => {
     return made;
   }
 
-  test("is dialed at the next address as soon as one fails", () => {
+  test("A peer is dialed at its next address as soon as one fails", () => {
     const made = dialFirst();
     expect([made.fail("connectionLost", 1), made.fail("connectionLost", 1)]).toEqual([0, 0]);
     expect(dialed(made)).toEqual(ADDRESSES);
   });
 
-  test("is dialed at all addresses after half the time of a first dial, however many are silent", () => {
+  test("A peer is dialed at all its addresses after half the time of a first dial, however many are silent", () => {
     const made = dialFirst();
     vi.advanceTimersByTime(firstDialTimeoutMs / 2 - 1);
     expect(dialed(made)).toEqual([ADDRESS]);
@@ -265,14 +265,14 @@ describe("A peer with several addresses", () => {
     expect(dialed(made)).toEqual(ADDRESSES);
   });
 
-  test("does not delay the dial of another peer", () => {
+  test("The dial of one peer does not delay that of another", () => {
     const made = dialFirst();
     made.dialer.setConfiguredAddress("/ip4/192.0.2.4/tcp/26600", B);
     vi.advanceTimersByTime(0);
     expect(made.dials.map(({ peer }) => peer)).toEqual([A, B]);
   });
 
-  test("has its DNS name looked up during a dial", () => {
+  test("A peer's DNS name is looked up while another of its addresses is dialed", () => {
     const made = dialFirst();
     made.addresses = ["/ip4/192.0.2.4/tcp/26600"];
     made.dialer.setConfiguredAddress("/dns/nodes.test/tcp/26600", A);
@@ -280,7 +280,7 @@ describe("A peer with several addresses", () => {
     expect(made.dialer.listTargets().map(({ address }) => address)).toEqual([...ADDRESSES, ...made.addresses]);
   });
 
-  test("is dialed while the lookup of its DNS name lasts", () => {
+  test("A peer's address is dialed while the lookup of its DNS name lasts", () => {
     const made = new Bench();
     for (const address of ["/dns/nodes.test/tcp/26600", ADDRESS]) made.dialer.setConfiguredAddress(address, A);
     vi.advanceTimersByTime(0);
@@ -292,13 +292,13 @@ describe("A peer with several addresses", () => {
     ["the node has all its links", (made) => (made.isFull = true)],
     ["the addresses are removed", (made) => ADDRESSES.forEach((address) => made.dialer.remove(address))],
     ["the node stops", (made) => made.dialer.stop()],
-  ])("is not dialed at the waiting addresses once %s", (_, change) => {
+  ])("A peer is not dialed at its waiting addresses once %s", (_, change) => {
     const made = dialFirst();
     change(made);
     expect(made.fail()).toBeUndefined();
   });
 
-  test("answers for all its configured addresses at one of them, but not at an announced one", () => {
+  test("A peer answers for all its configured addresses at one of them, but not at an announced one", () => {
     const made = dialFirst();
     made.dialer.addDiscoveredAddress("/ip4/192.0.2.4/tcp/26600", A);
     vi.advanceTimersByTime(firstDialTimeoutMs);

@@ -101,13 +101,15 @@ test.each([
     const prepared = await connect().prepare({ refund: { to: `${idempotencyKey} ${wait}` } }, { idempotencyKey });
     const { waiting } = await node.client.submit(JSON.parse(JSON.stringify(prepared)));
     const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
+    let rewritten = 0;
     const aMinuteLater = () => Date.now() + 60_000;
     const behind: Fetch = async (url, init) => {
       const answer = await fetch(url, init);
       const [time, date] = [aMinuteLater(), new Date(aMinuteLater()).toUTCString()];
       const headers = { "cairn-chain": answer.headers.get("cairn-chain"), "cairn-time": `${time}`, date };
       if (url.includes("/transactions/batch")) shiftMs += stepMs;
-      return new Response((await answer.text()).replace('"inChain"', `"${wait}"`), { status: answer.status, headers });
+      const text = (await answer.text()).replace('"inChain"', () => (rewritten++, `"${wait}"`));
+      return new Response(text, { status: answer.status, headers });
     };
     const client = new CairnClient(node.url, { platform: { fetch: behind, now: () => aMinuteLater() + shiftMs } });
     const how = { wait, timeoutMs: 600_000 };
@@ -116,6 +118,7 @@ test.each([
       expect(again).toMatchObject({ id: prepared.id, status: wait, receipt: { result } });
       expect(again).not.toHaveProperty("waiting");
     }
+    expect(rewritten).toBe(2);
   },
 );
 
