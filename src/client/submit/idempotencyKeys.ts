@@ -26,9 +26,8 @@ import {
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import type { QueryOptions } from "../typedApplication.ts";
-import type { CallPeriod } from "./callPeriod.ts";
 import { readKeyedOperations } from "./keyedOperations.ts";
-import { isOld, type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
+import { findOldMark, type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
 import { findWaitingRequests, type RequestReader, updateRequests } from "./repeatedRequests.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
@@ -36,7 +35,6 @@ import type { Draft } from "./unsentTransaction.ts";
 /** Pause between two looks at a first transaction that is not irreversible yet, ms. */
 const POLL_MS = 200;
 const DONE_TEXT = "already done by transaction";
-const UNCONFIRMED_TEXT = "if this transaction was submitted before, its requests may have ended; no node has told";
 const KEYLESS_TEXT = "The code in force has no idempotency keys, so no node can tell until they return";
 
 /** An idempotency key with the public key of its signer. */
@@ -70,7 +68,7 @@ export function mayBeRepetition(outcome: Outcome, draft: Draft): boolean {
 }
 
 function mayHaveOldRequests(outcome: Outcome, { isNew }: Draft): boolean {
-  return !isNew && "waiting" in outcome;
+  return !isNew && findOldMark(outcome) !== undefined;
 }
 
 export class IdempotencyKeys {
@@ -106,7 +104,7 @@ export class IdempotencyKeys {
    * A transaction that may have been sent before, with a key or without, gets the present state of its requests.
    * @throws ClientError ALREADY_DONE if no node has that outcome, OUTCOME_UNKNOWN if no node tells in time whether there is one
    */
-  async findFirstOutcome(outcome: Outcome, draft: Draft, period: CallPeriod, patience: Patience): Promise<Outcome> {
+  async findFirstOutcome(outcome: Outcome, draft: Draft, patience: Patience): Promise<Outcome> {
     const keyed = readKeyedCall(draft.transaction.bytes, draft.author);
     if (keyed === undefined && draft.isNew) return outcome;
     const unknown = (why: string) =>
@@ -117,12 +115,7 @@ export class IdempotencyKeys {
     };
     if (mayHaveOldRequests(outcome, draft)) {
       const placed = outcome as Placed;
-      const ifFirst = isOld(placed) ? undefined : period;
-      const isFirst = ifFirst !== undefined && (await ifFirst.hasBlock(placed.height, patience));
-      if (isFirst) return placed;
-      // The node has called the transaction new, so its outcome is certain although no node answers any more.
-      if (isFirst === undefined) return { warning: UNCONFIRMED_TEXT, ...placed };
-      const updated = await updateRequests(placed, this.#createRequestReader(patience), ifFirst).catch(explain);
+      const updated = await updateRequests(placed, this.#createRequestReader(patience)).catch(explain);
       if (updated !== undefined) return updated;
       if (keyed === undefined) throw createAlreadyDoneError(placed);
     }

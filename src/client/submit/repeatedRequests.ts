@@ -11,8 +11,8 @@ import {
 } from "../../application/approvalRequestSteps.ts";
 import { stringifySorted } from "../../application/json.ts";
 import { fetchEndingTransaction } from "../approvalRequestHistory.ts";
-import type { CallPeriod } from "./callPeriod.ts";
-import type { Placed } from "./outcome.ts";
+import type { ClientError } from "../errors.ts";
+import { findOldMark, type Placed } from "./outcome.ts";
 
 /** Maximum number of pages of waiting requests that are searched for one call. */
 const PAGES_MAX = 25;
@@ -30,27 +30,27 @@ type Fields = Readonly<Record<string, unknown>>;
 /**
  * Gives an outcome the results of the requests that have been executed since. A request that has ended without running stays
  * in `waiting`, so that nobody takes it for done, and gets a warning.
- * @param period of a call that may be the first submission. A request that is executed within it stays in `waiting`, so
- * that a quick approver does not change the answer
+ * A request that was executed during the call stays too, so that a quick approver does not change a first submission's answer.
  * @returns undefined if a request has been executed, and no node has its result
  */
-export async function updateRequests(
-  first: Placed,
-  reader: RequestReader,
-  period?: CallPeriod,
-): Promise<Placed | undefined> {
+export async function updateRequests(first: Placed, reader: RequestReader): Promise<Placed | undefined> {
   const { waiting: steps = [], ...outcome } = first;
   if (steps.length === 0 || !isObject(first.receipt)) return first;
   let { result } = first.receipt as Fields;
   const [waiting, warnings] = [[] as Waiting[], [] as string[]];
   for (const step of steps) {
     const { request } = step;
-    const now = Object(await reader.query("requestStatus", { request })) as Fields;
+    const answer = await reader.query("requestStatus", { request }).catch((error: ClientError) => {
+      // A proxy that only lets submissions through would refuse every later call, too.
+      if (error.code !== "REFUSED" && error.code !== "ANSWER_INVALID") throw error;
+      warnings.push(`request ${request} may have ended, but its status is unavailable: ${error.message}`);
+    });
+    const now = Object(answer) as Fields;
     const { status, blockedBy, endHeight } = now;
     // An application with version 1 of accounts can have its own query of that name, with other fields and statuses.
     if (status === "executed" && endHeight !== undefined) {
       const ending = await fetchEndingTransaction(request, endHeight, await reader.getGenesis(), reader.get);
-      if (ending && period?.hasTime(ending.time)) {
+      if (ending && findOldMark(first)?.(ending.time)) {
         waiting.push(step);
         continue;
       }

@@ -15,6 +15,7 @@ import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import {
   EXPIRED_TEXT,
+  type IsDuringCall,
   markAsOld,
   type Outcome,
   toOutcomeIfStatusReached,
@@ -41,6 +42,9 @@ const PARALLEL_LOOKUPS = 32;
 
 /** Error codes that depend only on the transaction's bytes and the genesis, so every node rejects the transaction. */
 const PERMANENT_ERROR_CODES = new Set(["TRANSACTION_UNDECODABLE", "KV_UNDECODABLE", "KV_INVALID", "AUTHOR_MISSING"]);
+
+/** The real clock is kept, because fake timers replace it by one that stands still while the nodes' time goes on. */
+const readMonotonicClock = typeof performance === "object" ? performance.now.bind(performance) : Date.now;
 
 interface SubmitTarget {
   readonly wait: WaitFor;
@@ -99,6 +103,8 @@ export interface SubmissionItem {
   wasKnown: boolean;
   /** True if this call may have sent the transaction. */
   wasSent: boolean;
+  /** Start of this call's first attempt to send the transaction, by the monotonic clock, ms. */
+  firstSentAt?: number;
   /** True if a node may have accepted the transaction in this call without the client knowing. */
   mayBeAccepted: boolean;
   isPending: boolean;
@@ -176,6 +182,8 @@ export class Submission<T extends SubmissionItem> {
   readonly #startedAt: number;
   #askedAt = 0;
   #retryAt = 0;
+  /** Time of the last request by the monotonic clock, ms. */
+  #sentAt = 0;
 
   constructor(target: SubmitTarget, caller: HttpCaller, requests: RequestBatcher, host: SubmissionCallbacks<T>) {
     this.#target = target;
@@ -249,6 +257,8 @@ export class Submission<T extends SubmissionItem> {
     // Ask the node to wait slightly less than the client's timeout, so that the response arrives in time.
     const waitMs = Math.floor(Math.min(WAIT_SLICE_MS, leftMs - Math.min(RESPONSE_MARGIN_MS, leftMs / 4)));
     const transactions = open.map((item) => item.transaction);
+    this.#sentAt = readMonotonicClock();
+    for (const item of open) item.firstSentAt ??= this.#sentAt;
     const answer = await this.#requests.submit(node, { transactions, wait, waitMs, leftMs, signal });
     if (answer.kind !== "lost" || answer.wasNotSent !== true) for (const item of open) item.wasSent = true;
     if (answer.kind === "lines") return this.#onReplies(node, answer.lines, open);
@@ -342,6 +352,7 @@ export class Submission<T extends SubmissionItem> {
         item.mayBeAccepted = true;
         return;
       case "placed":
+        if (typeof reply.receivedAt === "number") markAsOld(reply.placed, this.#locateCall(item, reply.receivedAt));
         item.settled = toOutcomeIfStatusReached(reply.placed, wait);
         item.mayBeAccepted = true;
         return;
@@ -375,6 +386,15 @@ export class Submission<T extends SubmissionItem> {
         this.#onNodeFull(node, item, reply.retryAfterMs);
         return;
     }
+  }
+
+  /**
+   * Places a call on the producers' clocks, by the arrival of its last request. That request's travel time makes the call
+   * seem later than it was, so nothing that happened before the call counts as part of it.
+   */
+  #locateCall({ firstSentAt = 0 }: T, receivedAt: number): IsDuringCall {
+    const offsetMs = receivedAt - this.#sentAt;
+    return (time) => firstSentAt < time - offsetMs && time - offsetMs <= readMonotonicClock();
   }
 
   #onRefusedLate(item: T, refusal: Refusal): void {

@@ -45,7 +45,7 @@ test("A listed page writes, and reads answers, errors and their headers; caches 
   for (const url of ["/v1/status", "/v1/blocks/0", "/v1/none", "/v1/blocks?from=x", "/v1/kv/%ff%"]) {
     const { headers } = await open.inject({ url, headers: { origin: PAGE } });
     expect(headers[ALLOWED], url).toBe(PAGE);
-    expect(headers["access-control-expose-headers"]).toMatch(/cairn-chain.*cairn-time.* date,.*retry-after/);
+    expect(headers["access-control-expose-headers"]).toMatch(/cairn-chain.*cairn-time.*retry-after/);
     expect(headers["access-control-allow-credentials"]).toBeUndefined();
   }
   expect((await open.inject("/v1/blocks/0")).headers["vary"]).toBe("accept, origin");

@@ -91,57 +91,46 @@ test.each(["stored", undefined])(
 );
 
 test.each([
-  [undefined, "irreversible", 0, 0],
-  ["behind", "irreversible", -90_000, 0],
-  [undefined, "included", 90_000, 0],
-  ["behind early", "included", -90_000, 90_000],
+  [undefined, "irreversible", 0],
+  ["behind", "irreversible", -90_000],
+  [undefined, "included", 90_000],
 ])(
-  "A request with the key %s is done also at a node that only later gets its block, and calls it %s (the client's clock: %i ms off, set by %i ms)",
-  async (idempotencyKey, wait, shiftMs, stepMs) => {
+  "A request with the key %s is done also at a node that only later gets its block, and calls it %s (the client's clock: %i ms off)",
+  async (idempotencyKey, wait, shiftMs) => {
     const prepared = await connect().prepare({ refund: { to: `${idempotencyKey} ${wait}` } }, { idempotencyKey });
     const { waiting } = await node.client.submit(JSON.parse(JSON.stringify(prepared)));
     const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
-    let rewritten = 0;
-    const aMinuteLater = () => Date.now() + 60_000;
-    const behind: Fetch = async (url, init) => {
-      const answer = await fetch(url, init);
-      const [time, date] = [aMinuteLater(), new Date(aMinuteLater()).toUTCString()];
-      const headers = { "cairn-chain": answer.headers.get("cairn-chain"), "cairn-time": `${time}`, date };
-      if (url.includes("/transactions/batch")) shiftMs += stepMs;
-      const text = (await answer.text()).replace('"inChain"', () => (rewritten++, `"${wait}"`));
-      return new Response(text, { status: answer.status, headers });
-    };
-    const client = new CairnClient(node.url, { platform: { fetch: behind, now: () => aMinuteLater() + shiftMs } });
+    const behind = changeReplies((reply) => ({ ...reply, status: wait }));
+    const client = new CairnClient(node.url, { platform: { fetch: behind, now: () => Date.now() + shiftMs } });
     const how = { wait, timeoutMs: 600_000 };
     // Only the stored copy was sent, so the prepared object looks like a first submission.
     for (const again of [await client.submit(prepared, how), ...(await client.submitMany([prepared], how))]) {
       expect(again).toMatchObject({ id: prepared.id, status: wait, receipt: { result } });
       expect(again).not.toHaveProperty("waiting");
     }
-    expect(rewritten).toBe(2);
   },
 );
 
 test.each([
   ["says that it waits", "its block was made during the call", {}],
-  ["says that it waits", "only the approval's block shows its time", { hidesBlocks: true }],
-  ["says that it waits", "the client's clock is ahead", { shiftMs: 600_000 }],
-  ["says that it waits", "the client's clock is behind", { shiftMs: -600_000 }],
-  ["says that it waits", "a proxy's clock is behind", { date: new Date(0).toUTCString() }],
-  ["is done", "the chain's time is ahead of both clocks", { shiftMs: -600_000, date: new Date(1e12).toUTCString() }],
-  ["is done", "the chain's time is ahead of the only clock that is known", { shiftMs: -600_000, date: "" }],
-  ["is done", "the node knew its bytes", { status: "inChain" }],
+  ["says that it waits", "its block was begun before the call", { leadMs: 0 }],
+  ["says that it waits", "the client's clock is ahead", { leadMs: 0, shiftMs: 600_000 }],
+  ["says that it waits", "the client's clock is behind", { leadMs: 0, shiftMs: -600_000 }],
+  ["says that it waits", "its first answer is lost", { isLost: true }],
+  ["is done", "the chain's time is ahead of the producers' clocks", { leadMs: 600_000 }],
+  ["is done", "a node of release 0.7.0 knew its bytes", { status: "inChain" }],
 ])("A request that is approved during its submission %s if %s", async (told, to, situation) => {
-  const { shiftMs = 0, status = "irreversible", hidesBlocks, date } = situation;
+  const { shiftMs = 0, status = "irreversible", leadMs, isLost } = situation;
   const { bytes } = await connect().prepare({ refund: { to } });
+  let isApproved = false;
   const approveFirst: Fetch = async (url, init) => {
-    if (hidesBlocks && url.includes("/v1/blocks")) return answerError(410, "BLOCKS_GONE");
+    const receivedAt = leadMs === undefined ? undefined : Date.now() - leadMs;
     const answer = await fetch(url, init);
-    const headers = { ...Object.fromEntries(answer.headers), ...(date !== undefined && { date }) };
-    if (!url.includes("/transactions/batch")) return new Response(answer.body, { status: answer.status, headers });
+    if (isApproved || !url.includes("/transactions/batch")) return answer;
     const reply = await answer.json();
     await connect(bob).submit.approve({ request: reply.receipt.result.request });
-    return Response.json({ ...reply, status });
+    isApproved = true;
+    return isLost ? Promise.reject(new TypeError("lost")) : Response.json({ receivedAt, ...reply, status });
   };
   const client = new CairnClient(node.url, { platform: { fetch: approveFirst, now: () => Date.now() + shiftMs } });
   const { waiting, receipt, warning } = await client.submit(bytes);
@@ -152,25 +141,48 @@ test.each([
   expect(await countPaid(to)).toBe(1);
 });
 
-test("The first submission of many stored requests needs no query, and one read for each block", async () => {
-  const prepare = async (_, i) => (await connect().prepare({ refund: { to: `stored ${i}` } })).bytes;
-  const stored = await Promise.all(Array.from({ length: 20 }, prepare));
-  const reads: string[] = [];
-  const noting: Fetch = (url, init) => (url.includes("/batch") || reads.push(new URL(url).pathname), fetch(url, init));
-  const outcomes = await new CairnClient(node.url, { platform: { fetch: noting } }).submitMany(stored);
-  expect(outcomes.map(({ waiting }) => waiting.length)).toEqual(stored.map(() => 1));
-  expect(reads).toEqual([...new Set(outcomes.map(({ height }) => height))].map(() => "/v1/blocks"));
+test("A repetition of an approved request is done although its own first answer is lost", async () => {
+  const { bytes } = await connect().prepare({ refund: { to: "lost again" } });
+  const { waiting } = await node.client.submit(bytes);
+  const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
+  let sent = 0;
+  const lossy: Fetch = (url, init) => (sent++ === 0 ? Promise.reject(new TypeError("lost")) : fetch(url, init));
+  const again = await new CairnClient(node.url, { platform: { fetch: lossy } }).submit(bytes);
+  expect([again.waiting, again.receipt.result]).toEqual([undefined, result]);
 });
 
-test("The first submission of a request keeps its outcome, with a warning, if the node is gone afterwards", async () => {
-  const gone: Fetch = (url, init) =>
-    url.includes("/batch") ? fetch(url, init) : Promise.reject(new TypeError("gone"));
-  const prepared = await connect().prepare({ refund: { to: "last answer" } });
-  expect(await new CairnClient(node.url, { platform: { fetch: gone } }).submit(prepared)).toMatchObject({
-    status: "irreversible",
-    waiting: [{ operation: "refund" }],
-    warning: expect.stringContaining("may have ended"),
-  });
+test("The first submission of a stored request needs no read", async () => {
+  const reads: string[] = [];
+  const noting: Fetch = (url, init) => (url.includes("/batch") || reads.push(url), fetch(url, init));
+  const client = new CairnClient(node.url, { platform: { fetch: noting } });
+  for (let i = 0; i < 20; i++) {
+    const { bytes } = await connect().prepare({ refund: { to: `stored ${i}` } });
+    expect((await client.submit(bytes)).waiting).toHaveLength(1);
+  }
+  expect(reads).toEqual([]);
+});
+
+test.each([
+  ["a node's error", () => answerError(403, "FORBIDDEN")],
+  ["its own page", () => new Response("<h1>Forbidden</h1>", { status: 403 })],
+])("A repeated request keeps its outcome, with a warning, if a proxy refuses queries with %s", async (to, refuse) => {
+  const { bytes } = await connect().prepare({ refund: { to } });
+  const client = new CairnClient(node.url, { platform: { fetch: changeReplies((reply) => reply, refuse) } });
+  const first = await client.submit(bytes);
+  expect(first).not.toHaveProperty("warning");
+  expect(await client.submit(bytes)).toEqual({ ...first, warning: expect.stringContaining("may have ended") });
+});
+
+test("A repeated request has an unknown outcome while no node can tell whether it still waits", async () => {
+  const { bytes } = await connect().prepare({ refund: { to: "no quorum" } });
+  await node.client.submit(bytes);
+  let skippedMs = 0;
+  const cutOff = changeReplies(
+    (reply) => reply,
+    () => ((skippedMs += 30_000), answerError(503, "NO_QUORUM")),
+  );
+  const client = new CairnClient(node.url, { platform: { fetch: cutOff, now: () => Date.now() + skippedMs } });
+  await expect(client.submit(bytes, { timeoutMs: 60_000 })).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
 test("A request of version 1 of accounts waits, whatever the application's own query requestStatus answers", async () => {
