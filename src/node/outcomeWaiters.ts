@@ -19,7 +19,7 @@ export interface WaitersHost {
   readReceipt(place: TransactionPlace): Uint8Array | undefined;
   /** Reads the replica's monotonic clock, ms. */
   now(): number;
-  /** Converts a time of that clock to the median of the producers' clocks, ms since the epoch. */
+  /** Converts a time of that clock to the producers' clocks, ms since the epoch. In doubt, it errs late. */
   toProducersClock(time: number): number;
 }
 
