@@ -28,7 +28,9 @@ startLinks.mockRestore();
 const upstream: Socket[] = [];
 const relay = createServer((down) => {
   const up = connect(Number(port), "127.0.0.1");
-  upstream.push(up.on("data", (data) => down.write(data)).on("error", () => down.destroy()));
+  // The delay also makes the producer's clock look slow to the follower.
+  up.on("data", (data) => setTimeout(() => down.write(data), 100)).on("error", () => down.destroy());
+  upstream.push(up);
   down.on("error", () => up.destroy()).pipe(up);
 }).listen(0, "127.0.0.1");
 await once(relay, "listening");
