@@ -159,11 +159,11 @@ export class CommonTime {
 
   /**
    * The latest time that the producers' clocks probably show, ms. Their readings arrive late, most of all at a node that
-   * lags, so this machine's clock counts unless it is known to be wrong.
+   * lags, so this machine's clock counts unless it is further ahead than a valid reading can be late.
    */
   get latest(): number {
     const aheadMs = this.clockAheadMs ?? 0;
-    return Math.max(this.now, this.#clocks.getWallTime() - (aheadMs < CLOCK_SKEW_WARN_MS ? 0 : aheadMs));
+    return Math.max(this.now, this.#clocks.getWallTime() - (aheadMs < CLOCK_READING_TTL_MS ? 0 : aheadMs));
   }
 
   /**

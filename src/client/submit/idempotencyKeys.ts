@@ -27,7 +27,7 @@ import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import type { QueryOptions } from "../typedApplication.ts";
 import { readKeyedOperations } from "./keyedOperations.ts";
-import { findOldMark, type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
+import { findDoubt, type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
 import { findWaitingRequests, type RequestReader, updateRequests } from "./repeatedRequests.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
@@ -35,6 +35,7 @@ import type { Draft } from "./unsentTransaction.ts";
 /** Pause between two looks at a first transaction that is not irreversible yet, ms. */
 const POLL_MS = 200;
 const DONE_TEXT = "already done by transaction";
+const UNCONFIRMED_TEXT = "if this transaction was submitted before, its requests may have ended; no node has told";
 const KEYLESS_TEXT = "The code in force has no idempotency keys, so no node can tell until they return";
 
 /** An idempotency key with the public key of its signer. */
@@ -68,7 +69,7 @@ export function mayBeRepetition(outcome: Outcome, draft: Draft): boolean {
 }
 
 function mayHaveOldRequests(outcome: Outcome, { isNew }: Draft): boolean {
-  return !isNew && findOldMark(outcome) !== undefined;
+  return !isNew && findDoubt(outcome) !== undefined;
 }
 
 export class IdempotencyKeys {
@@ -115,7 +116,13 @@ export class IdempotencyKeys {
     };
     if (mayHaveOldRequests(outcome, draft)) {
       const placed = outcome as Placed;
-      const updated = await updateRequests(placed, this.#createRequestReader(patience)).catch(explain);
+      const updated = await updateRequests(placed, this.#createRequestReader(patience)).catch((error: ClientError) => {
+        // Calling again would not get past a proxy that only lets submissions through.
+        const isRefused = error.code === "REFUSED" || error.code === "ANSWER_INVALID";
+        if (findDoubt(placed)?.wasInChain && !isRefused) explain(error);
+        const warning = `${UNCONFIRMED_TEXT}: ${error.message}`;
+        return { ...placed, warning: outcome.warning ? `${outcome.warning}; ${warning}` : warning };
+      });
       if (updated !== undefined) return updated;
       if (keyed === undefined) throw createAlreadyDoneError(placed);
     }

@@ -11,8 +11,7 @@ import {
 } from "../../application/approvalRequestSteps.ts";
 import { stringifySorted } from "../../application/json.ts";
 import { fetchEndingTransaction } from "../approvalRequestHistory.ts";
-import type { ClientError } from "../errors.ts";
-import { findOldMark, type Placed } from "./outcome.ts";
+import { findDoubt, type Placed } from "./outcome.ts";
 
 /** Maximum number of pages of waiting requests that are searched for one call. */
 const PAGES_MAX = 25;
@@ -40,17 +39,12 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
   const [waiting, warnings] = [[] as Waiting[], [] as string[]];
   for (const step of steps) {
     const { request } = step;
-    const answer = await reader.query("requestStatus", { request }).catch((error: ClientError) => {
-      // A proxy that only lets submissions through would refuse every later call, too.
-      if (error.code !== "REFUSED" && error.code !== "ANSWER_INVALID") throw error;
-      warnings.push(`request ${request} may have ended, but its status is unavailable: ${error.message}`);
-    });
-    const now = Object(answer) as Fields;
+    const now = Object(await reader.query("requestStatus", { request })) as Fields;
     const { status, blockedBy, endHeight } = now;
     // An application with version 1 of accounts can have its own query of that name, with other fields and statuses.
     if (status === "executed" && endHeight !== undefined) {
       const ending = await fetchEndingTransaction(request, endHeight, await reader.getGenesis(), reader.get);
-      if (ending && findOldMark(first)?.(ending.time)) {
+      if (ending && findDoubt(first)?.isDuringCall?.(ending.time)) {
         waiting.push(step);
         continue;
       }

@@ -15,11 +15,12 @@ import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import {
   EXPIRED_TEXT,
-  type IsDuringCall,
+  findDoubt,
   markAsOld,
   type Outcome,
   toOutcomeIfStatusReached,
   parseTransactionReplies,
+  type Placed,
   type Refusal,
   type Unknown,
   type WaitFor,
@@ -352,7 +353,7 @@ export class Submission<T extends SubmissionItem> {
         item.mayBeAccepted = true;
         return;
       case "placed":
-        if (typeof reply.receivedAt === "number") markAsOld(reply.placed, this.#locateCall(item, reply.receivedAt));
+        if (typeof reply.receivedAt === "number") this.#locateCall(item, reply.placed, reply.receivedAt);
         item.settled = toOutcomeIfStatusReached(reply.placed, wait);
         item.mayBeAccepted = true;
         return;
@@ -389,12 +390,15 @@ export class Submission<T extends SubmissionItem> {
   }
 
   /**
-   * Places a call on the producers' clocks, by the arrival of its last request. That request's travel time makes the call
-   * seem later than it was, so nothing that happened before the call counts as part of it.
+   * Places a call that may be a first submission on the producers' clocks, by the arrival of its last request. That
+   * request's travel time makes the call seem later than it was, so nothing that happened before counts as part of it.
    */
-  #locateCall({ firstSentAt = 0 }: T, receivedAt: number): IsDuringCall {
+  #locateCall({ firstSentAt = 0, mayBeAccepted }: T, placed: Placed, receivedAt: number): void {
+    const wasInChain = findDoubt(placed) !== undefined;
+    if (wasInChain && !mayBeAccepted) return;
     const offsetMs = receivedAt - this.#sentAt;
-    return (time) => firstSentAt < time - offsetMs && time - offsetMs <= readMonotonicClock();
+    const isDuringCall = (time: number) => firstSentAt < time - offsetMs && time - offsetMs <= readMonotonicClock();
+    markAsOld(placed, { wasInChain, isDuringCall });
   }
 
   #onRefusedLate(item: T, refusal: Refusal): void {

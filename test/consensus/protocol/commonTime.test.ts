@@ -101,6 +101,7 @@ it("A producer reports the chain's time while that is ahead of the clocks, becau
 
 it.each([
   ["is right, and readings come late", 0, 300, 0],
+  ["is right, and even the first readings come seconds late", 0, 8_000, 0],
   ["is behind, and readings come late", -HOUR_MS, 300, -300],
   ["is known to be ahead", HOUR_MS, 0, 0],
 ])("A follower estimates the latest time of the producers' clocks while its own %s", (_, off, lateMs, error) => {
@@ -109,10 +110,10 @@ it.each([
   expect(nodes.errorOfLatest(1)).toBe(error);
 });
 
-it("A node whose links have slowed down by seconds keeps its right clock as the latest time", () => {
+it("A node whose links are seconds late for minutes keeps its right clock as the latest time", () => {
   const nodes = new Nodes([0, 0], 1);
   nodes.tell(0, 1);
-  for (let i = 0; i < 5; i++) nodes.tell(0, 1, 5_000);
+  for (let i = 0; i < 50; i++) nodes.tell(0, 1, 5_000);
   expect([nodes.error(1), nodes.errorOfLatest(1)]).toEqual([-5_000, 0]);
 });
 

@@ -118,6 +118,7 @@ test.each([
   ["says that it waits", "the client's clock is behind", { leadMs: 0, shiftMs: -600_000 }],
   ["says that it waits", "its first answer is lost", { isLost: true }],
   ["is done", "the chain's time is ahead of the producers' clocks", { leadMs: 600_000 }],
+  ["is done", "the node knew its bytes at once, whatever its clock says", { status: "inChain", leadMs: 0 }],
   ["is done", "a node of release 0.7.0 knew its bytes", { status: "inChain" }],
 ])("A request that is approved during its submission %s if %s", async (told, to, situation) => {
   const { shiftMs = 0, status = "irreversible", leadMs, isLost } = situation;
@@ -173,16 +174,21 @@ test.each([
   expect(await client.submit(bytes)).toEqual({ ...first, warning: expect.stringContaining("may have ended") });
 });
 
-test("A repeated request has an unknown outcome while no node can tell whether it still waits", async () => {
+test("While no node can tell whether a request still waits, only a certain repetition has an unknown outcome", async () => {
   const { bytes } = await connect().prepare({ refund: { to: "no quorum" } });
-  await node.client.submit(bytes);
   let skippedMs = 0;
   const cutOff = changeReplies(
-    (reply) => reply,
+    (reply) => ({ receivedAt: Date.now(), ...reply }),
     () => ((skippedMs += 30_000), answerError(503, "NO_QUORUM")),
   );
-  const client = new CairnClient(node.url, { platform: { fetch: cutOff, now: () => Date.now() + skippedMs } });
-  await expect(client.submit(bytes, { timeoutMs: 60_000 })).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+  const platform = { fetch: cutOff, now: () => Date.now() + skippedMs };
+  const submit = () => new CairnClient(node.url, { platform }).submit(bytes, { timeoutMs: 60_000 });
+  expect(await submit()).toMatchObject({
+    status: "irreversible",
+    waiting: [{ operation: "refund" }],
+    warning: expect.stringContaining("may have ended"),
+  });
+  await expect(submit()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
 test("A request of version 1 of accounts waits, whatever the application's own query requestStatus answers", async () => {
