@@ -116,10 +116,13 @@ export class IdempotencyKeys {
     };
     if (mayHaveOldRequests(outcome, draft)) {
       const placed = outcome as Placed;
-      const updated = await updateRequests(placed, this.#createRequestReader(patience)).catch((error: ClientError) => {
+      // A possible first submission has its outcome already, so it neither waits for absent nodes nor becomes unknown.
+      const isCertain = findDoubt(placed)?.wasInChain === true;
+      const reader = this.#createRequestReader(patience, isCertain);
+      const updated = await updateRequests(placed, reader).catch((error: ClientError) => {
         // Calling again would not get past a proxy that only lets submissions through.
         const isRefused = error.code === "REFUSED" || error.code === "ANSWER_INVALID";
-        if (findDoubt(placed)?.wasInChain && !isRefused) explain(error);
+        if (isCertain && !isRefused) explain(error);
         const warning = `${UNCONFIRMED_TEXT}: ${error.message}`;
         return { ...placed, warning: outcome.warning ? `${outcome.warning}; ${warning}` : warning };
       });
@@ -192,10 +195,11 @@ export class IdempotencyKeys {
     }
   }
 
-  #createRequestReader(patience: Patience): RequestReader {
+  #createRequestReader(patience: Patience, isPersistent = true): RequestReader {
     const caller = this.#caller;
     const how = { ...patience, onStale: () => undefined };
-    const retry = <T>(read: () => Promise<T>): Promise<T> => retryUntil(patience, caller.platform, read);
+    const retry = <T>(read: () => Promise<T>): Promise<T> =>
+      isPersistent ? retryUntil(patience, caller.platform, read) : read();
     const get = (path: string, more = {}) =>
       retry(() => readWithFailover(path, { ...how, ...more }, caller, createResponseParser(isObject)));
     return {

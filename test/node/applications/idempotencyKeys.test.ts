@@ -191,6 +191,17 @@ test("While no node can tell whether a request still waits, only a certain repet
   await expect(submit()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
+test("A first submission of a request does not wait for its deadline if its node is gone afterwards", async () => {
+  let queries = 0;
+  const gone = changeReplies(
+    (reply) => ({ receivedAt: Date.now(), ...reply }),
+    () => (queries++, new Response("Bad Gateway", { status: 502 })),
+  );
+  const prepared = await connect().prepare({ refund: { to: "last answer" } });
+  const outcome = await new CairnClient(node.url, { platform: { fetch: gone } }).submit(prepared, { timeoutMs: 9_000 });
+  expect([outcome.waiting.length, outcome.warning, queries]).toEqual([1, expect.stringContaining("may have ended"), 2]);
+});
+
 test("A request of version 1 of accounts waits, whatever the application's own query requestStatus answers", async () => {
   let answer: (() => unknown) | undefined;
   const old = application("old", {})
