@@ -51,7 +51,7 @@ export const TIMEOUT_MS = 30_000;
 /** Timeout of a request to one node when the client has other nodes to fail over to. */
 const NODE_TIMEOUT_MS = 10_000;
 /** How long a read waits for a node to reach the required height, and the longest pause between retries meanwhile. */
-const CATCH_UP_TIMEOUT_MS = 10_000;
+export const CATCH_UP_TIMEOUT_MS = 10_000;
 const CATCH_UP_POLL_MS = 200;
 
 /**

@@ -17,6 +17,7 @@ import { ClientError, createArgumentError } from "../errors.ts";
 import { sendQuery } from "../query/query.ts";
 import type { QueryBatcher } from "../query/queryBatcher.ts";
 import {
+  CATCH_UP_TIMEOUT_MS,
   createResponseParser,
   type ReadOptions,
   readWithFailover,
@@ -116,9 +117,10 @@ export class IdempotencyKeys {
     };
     if (mayHaveOldRequests(outcome, draft)) {
       const placed = outcome as Placed;
-      // A possible first submission has its outcome already, so it neither waits for absent nodes nor becomes unknown.
+      // A possible first submission has its outcome already, so it only waits for a node that catches up, and stays known.
       const isCertain = findDoubt(placed)?.wasInChain === true;
-      const reader = this.#createRequestReader(patience, isCertain);
+      const deadline = Math.min(patience.deadline, this.#caller.platform.now() + CATCH_UP_TIMEOUT_MS);
+      const reader = this.#createRequestReader(isCertain ? patience : { ...patience, deadline }, isCertain);
       const updated = await updateRequests(placed, reader).catch((error: ClientError) => {
         // Calling again would not get past a proxy that only lets submissions through.
         const isRefused = error.code === "REFUSED" || error.code === "ANSWER_INVALID";

@@ -1,6 +1,8 @@
 /** Clients and commands repeat keyed calls at a running node. */
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { toHex } from "../../../base/bytes.ts";
@@ -200,6 +202,23 @@ test("A first submission of a request does not wait for its deadline if its node
   const prepared = await connect().prepare({ refund: { to: "last answer" } });
   const outcome = await new CairnClient(node.url, { platform: { fetch: gone } }).submit(prepared, { timeoutMs: 9_000 });
   expect([outcome.waiting.length, outcome.warning, queries]).toEqual([1, expect.stringContaining("may have ended"), 2]);
+});
+
+test("A first submission of a request does not wait for its deadline if its node freezes afterwards", async () => {
+  let [isFrozen, skippedMs] = [false, 0];
+  const freezing: Fetch = async (url, init) => {
+    if (isFrozen) return once(init.signal, "abort").then(() => Promise.reject(new Error("aborted")));
+    const reply = await (await fetch(url, init)).json();
+    isFrozen = true;
+    return Response.json({ receivedAt: Date.now(), ...reply });
+  };
+  const sleep = async (ms: number, signal?: AbortSignal) =>
+    void (isFrozen ? (skippedMs += ms) : await delay(ms, undefined, { signal }).catch(() => undefined));
+  const platform = { fetch: freezing, now: () => Date.now() + skippedMs, sleep };
+  const prepared = await connect().prepare({ refund: { to: "frozen" } });
+  const { waiting, warning } = await new CairnClient(node.url, { platform }).submit(prepared);
+  expect([waiting.length, warning]).toEqual([1, expect.stringContaining("may have ended")]);
+  expect(skippedMs).toBeLessThanOrEqual(10_000);
 });
 
 test("A request of version 1 of accounts waits, whatever the application's own query requestStatus answers", async () => {
