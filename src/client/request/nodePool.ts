@@ -68,6 +68,14 @@ export class NodePool {
     this.#preferred = 0;
   }
 
+  /** Makes a pool of the same nodes whose failures and pauses do not hold up the requests of this one. */
+  copy(): NodePool {
+    const tokens = Object.fromEntries(this.all.map(({ url, token }) => [url, token]));
+    const copy = new NodePool(Object.keys(tokens), tokens, this.#platform);
+    copy.#preferred = this.#preferred;
+    return copy;
+  }
+
   /**
    * Selects the node for a request: the last node that answered, else the next available node, with `avoid` as the last
    * choice. Returns undefined if no node is available.

@@ -15,7 +15,7 @@ import {
 } from "../../application/idempotency/keyedCalls.ts";
 import { ClientError, createArgumentError } from "../errors.ts";
 import { sendQuery } from "../query/query.ts";
-import type { QueryBatcher } from "../query/queryBatcher.ts";
+import { QueryBatcher } from "../query/queryBatcher.ts";
 import {
   CATCH_UP_TIMEOUT_MS,
   createResponseParser,
@@ -24,11 +24,18 @@ import {
   WITHOUT_INITIAL_STATE,
   type WithDeadline,
 } from "../request/failoverReads.ts";
-import type { HttpCaller } from "../request/httpRequest.ts";
+import { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import type { QueryOptions } from "../typedApplication.ts";
 import { readKeyedOperations } from "./keyedOperations.ts";
-import { findDoubt, type Outcome, type Placed, type Refusal, toOutcomeIfStatusReached } from "./outcome.ts";
+import {
+  findDoubt,
+  type Outcome,
+  type Placed,
+  type Refusal,
+  toOutcomeIfStatusReached,
+  type Warned,
+} from "./outcome.ts";
 import { findWaitingRequests, type RequestReader, updateRequests } from "./repeatedRequests.ts";
 import { findTransactionOnAnyNode } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
@@ -77,6 +84,8 @@ export class IdempotencyKeys {
   readonly #caller: HttpCaller;
   readonly #batcher: QueryBatcher;
   #isSupported = false;
+  /** The open questions about requests have their own pool, so that a proxy which refuses them holds up no submission. */
+  #questions: { readonly caller: HttpCaller; readonly batcher: QueryBatcher; open: number } | undefined;
 
   constructor(caller: HttpCaller, batcher: QueryBatcher) {
     this.#caller = caller;
@@ -116,20 +125,9 @@ export class IdempotencyKeys {
       throw unknown(`Its approvals are unknown: ${error.message}`);
     };
     if (mayHaveOldRequests(outcome, draft)) {
-      const placed = outcome as Placed;
-      // A possible first submission has its outcome already, so it only waits for a node that catches up, and stays known.
-      const isCertain = findDoubt(placed)?.wasInChain === true;
-      const deadline = Math.min(patience.deadline, this.#caller.platform.now() + CATCH_UP_TIMEOUT_MS);
-      const reader = this.#createRequestReader(isCertain ? patience : { ...patience, deadline }, isCertain);
-      const updated = await updateRequests(placed, reader).catch((error: ClientError) => {
-        // Calling again would not get past a proxy that only lets submissions through.
-        const isRefused = error.code === "REFUSED" || error.code === "ANSWER_INVALID";
-        if (isCertain && !isRefused) explain(error);
-        const warning = `${UNCONFIRMED_TEXT}: ${error.message}`;
-        return { ...placed, warning: outcome.warning ? `${outcome.warning}; ${warning}` : warning };
-      });
+      const updated = await this.#resolveDoubt(outcome as Placed & Warned, patience).catch(explain);
       if (updated !== undefined) return updated;
-      if (keyed === undefined) throw createAlreadyDoneError(placed);
+      if (keyed === undefined) throw createAlreadyDoneError(outcome as Placed);
     }
     if (keyed === undefined) return outcome;
     const minHeight = "height" in outcome && outcome.chainId === undefined ? outcome.height : 0;
@@ -144,6 +142,30 @@ export class IdempotencyKeys {
     if (use?.hash === keyed.hash) return this.#fetchOutcome(keyed, use, outcome, patience).catch(explain);
     if (outcome.status === "irreversible" || applicationCode === REPEATED_CALL) throw unknown(message);
     return isConflict && use ? ({ ...outcome, usedBy: { id: use.id, height: use.height } } as Outcome) : outcome;
+  }
+
+  /**
+   * Asks for the present state of an outcome's requests. A possible first submission has its outcome already, so it only
+   * waits for a node that catches up, and never fails.
+   */
+  async #resolveDoubt(placed: Placed & Warned, patience: Patience): Promise<Outcome | undefined> {
+    const { nodes, platform } = this.#caller;
+    const isCertain = findDoubt(placed)?.wasInChain === true;
+    const deadline = Math.min(patience.deadline, isCertain ? Infinity : platform.now() + CATCH_UP_TIMEOUT_MS);
+    const caller = this.#questions?.caller ?? new HttpCaller(nodes.copy(), platform);
+    const questions = (this.#questions ??= { caller, batcher: new QueryBatcher(caller), open: 0 });
+    questions.open++;
+    try {
+      const reader = this.#createRequestReader({ ...patience, deadline }, isCertain, questions);
+      return await updateRequests(placed, reader);
+    } catch (error) {
+      const { code, message } = error as ClientError;
+      // Calling again would not get past a proxy that only lets submissions through.
+      if (isCertain && code !== "REFUSED" && code !== "ANSWER_INVALID") throw error;
+      return { ...placed, warning: `${placed.warning ? `${placed.warning}; ` : ""}${UNCONFIRMED_TEXT}: ${message}` };
+    } finally {
+      if (--questions.open === 0) this.#questions = undefined;
+    }
   }
 
   /**
@@ -197,8 +219,11 @@ export class IdempotencyKeys {
     }
   }
 
-  #createRequestReader(patience: Patience, isPersistent = true): RequestReader {
-    const caller = this.#caller;
+  #createRequestReader(
+    patience: Patience,
+    isPersistent = true,
+    { caller, batcher } = { caller: this.#caller, batcher: this.#batcher },
+  ): RequestReader {
     const how = { ...patience, onStale: () => undefined };
     const retry = <T>(read: () => Promise<T>): Promise<T> =>
       isPersistent ? retryUntil(patience, caller.platform, read) : read();
@@ -209,11 +234,7 @@ export class IdempotencyKeys {
       getGenesis: () => get("/v1/genesis", { accept: WITHOUT_INITIAL_STATE }),
       query: (name, input) =>
         retry(() =>
-          sendQuery(
-            { name, input: JSON.stringify(input) },
-            { ...how, linearizable: true, batcher: this.#batcher },
-            caller,
-          ),
+          sendQuery({ name, input: JSON.stringify(input) }, { ...how, linearizable: true, batcher }, caller),
         ).then(
           ({ result }) => result,
           // An application without version 2 of accounts lacks the query, or has another of that name.

@@ -212,13 +212,27 @@ test("A first submission of a request does not wait for its deadline if its node
     isFrozen = true;
     return Response.json({ receivedAt: Date.now(), ...reply });
   };
-  const sleep = async (ms: number, signal?: AbortSignal) =>
-    void (isFrozen ? (skippedMs += ms) : await delay(ms, undefined, { signal }).catch(() => undefined));
+  const sleep = async (ms: number, signal?: AbortSignal) => {
+    if (isFrozen) skippedMs += ms;
+    else await delay(ms, undefined, { signal }).catch(() => undefined);
+  };
   const platform = { fetch: freezing, now: () => Date.now() + skippedMs, sleep };
   const prepared = await connect().prepare({ refund: { to: "frozen" } });
   const { waiting, warning } = await new CairnClient(node.url, { platform }).submit(prepared);
   expect([waiting.length, warning]).toEqual([1, expect.stringContaining("may have ended")]);
   expect(skippedMs).toBeLessThanOrEqual(10_000);
+});
+
+test("A pause that a proxy asks of the question about a request holds up no later submission", async () => {
+  const limited = changeReplies(
+    (reply) => ({ receivedAt: Date.now(), ...reply }),
+    () => new Response("Too many reads", { status: 429, headers: { "retry-after": "3600" } }),
+  );
+  const client = new CairnClient(node.url, { platform: { fetch: limited } });
+  const request = await connect().prepare({ refund: { to: "limited" } });
+  expect((await client.submit(request, { timeoutMs: 3_000 })).warning).toContain("may have ended");
+  const later = await client.submit(await connect().prepare({ pay: { to: "limited" } }), { timeoutMs: 10_000 });
+  expect(later.status).toBe("irreversible");
 });
 
 test("A request of version 1 of accounts waits, whatever the application's own query requestStatus answers", async () => {
