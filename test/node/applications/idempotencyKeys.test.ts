@@ -223,6 +223,19 @@ test("A first submission of a request does not wait for its deadline if its node
   expect(skippedMs).toBeLessThanOrEqual(10_000);
 });
 
+test.each([
+  ["this release", {}, expect.stringContaining("may have ended")],
+  ["release 0.7.0", { receivedAt: undefined }, undefined],
+])("A first submission that was pending keeps its outcome if a node of %s answers no query", async (to, told, text) => {
+  const slow = changeReplies(
+    (reply) => (reply.status === "inChain" ? { ...reply, ...told } : { id: reply.id, status: "pending" }),
+    () => new Response("Bad Gateway", { status: 502 }),
+  );
+  const client = new CairnClient(node.url, { platform: { fetch: slow } });
+  const { waiting, warning } = await client.submit(await connect().prepare({ refund: { to } }), { timeoutMs: 10_000 });
+  expect([waiting.length, warning]).toEqual([1, text]);
+});
+
 test("A pause that a proxy asks of the question about a request holds up no later submission", async () => {
   const limited = changeReplies(
     (reply) => ({ receivedAt: Date.now(), ...reply }),
