@@ -21,6 +21,7 @@ import {
   type PreparedTransaction,
   type Refusal,
 } from "../client/index.ts";
+import { isDoneWithoutResult } from "../client/submit/outcome.ts";
 import { markUnsent } from "../client/submit/transactionEncoding.ts";
 import { unwrapOrFail } from "../system/failure.ts";
 import { type Answer, INPUT_FAULTS, Problem, STATUS } from "./answers.ts";
@@ -87,8 +88,8 @@ export class CallSubmitter {
         error instanceof ClientError && error.code === "ALREADY_DONE" ? error : Promise.reject(error as Error),
       );
     const outcome = await this.#chain.awaitOnOwnChain(submitted);
-    if (outcome instanceof ClientError) {
-      const { id, height } = outcome.details;
+    if (outcome instanceof ClientError || isDoneWithoutResult(outcome)) {
+      const { id, height } = outcome instanceof ClientError ? outcome.details : (outcome as Placed);
       return { status: STATUS.resultPruned, body: { status: "pruned", id, height } };
     }
     if (outcome.status === "irreversible") return this.#toAnswer(outcome, deadline);

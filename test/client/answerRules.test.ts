@@ -19,6 +19,7 @@ const PENDING = { ...UNKNOWN, message: "still pending" };
 const UNINFORMED = { calls: [{ ...PENDING, informedAt: PENDING.start }], actions: [act(950)] };
 const JUMP = { name: "clock", jumpedTo: DAY_MS };
 const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
+const UNCONFIRMED = { ...OPENING, told: "waiting", warning: "its requests may have ended" };
 const BARE = { ...OPENING, told: "done", lacksResult: true } as const;
 const APPROVED = call(2_000, { told: "done", id: "first", lacksResult: true, approves: true });
 const UPGRADED = [act(0, { name: "upgrade" })];
@@ -164,6 +165,24 @@ test.each<[string, Partial<History>, string?]>([
   [
     "the stored bytes of a request that wait after its approval",
     { calls: [DONE, call(200, { ...OPENING, told: "waiting", isResent: true })], executions: [RUN] },
+    "is told waiting, but its request was executed",
+  ],
+  [
+    "a request whose status no node tells on a healthy chain",
+    { calls: [call(0, UNCONFIRMED)] },
+    "is not told its request's status, without a fault",
+  ],
+  [
+    "a request whose status no node tells during a fault",
+    { calls: [DONE, call(200, UNCONFIRMED)], executions: [RUN], actions: [{ name: "kill", start: 150, end: 400 }] },
+  ],
+  [
+    "a request that waits after its approval during a fault, without a warning",
+    {
+      calls: [DONE, call(200, { ...OPENING, told: "waiting" })],
+      executions: [RUN],
+      actions: [{ name: "kill", start: 150, end: 400 }],
+    },
     "is told waiting, but its request was executed",
   ],
   [

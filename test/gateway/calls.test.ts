@@ -6,6 +6,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
+import { describeDoneCall } from "../../src/client/submit/outcome.ts";
 import { reserveAddress } from "../fixtures/resources.ts";
 import { openBank, toToken } from "./fixture.ts";
 
@@ -49,6 +50,22 @@ test("After a final refusal, the copy that an earlier request has left behind ca
   await app.submit.freeze({ to: "c", on: false });
   await node.client.submit(copies[0]);
   expect(await balanceOf("c")).toBe(0);
+});
+
+test("A call that is done, but whose result no node has, is not to be repeated", async () => {
+  const { ask } = await start();
+  const place = { id: "a".repeat(64), height: 7 };
+  const submit = vi
+    .spyOn(CairnClient.prototype, "submit")
+    .mockRejectedValueOnce(new ClientError("ALREADY_DONE", describeDoneCall(place), place))
+    .mockResolvedValueOnce({ status: "irreversible", ...place, index: 0, warning: describeDoneCall(place) });
+  onTestFinished(() => submit.mockRestore());
+  for (const key of ["of another transaction", "of its own transaction"])
+    expect(await ask("ann", "/calls/pay", { to: "gone", cents: 1 }, key)).toEqual({
+      http: 208,
+      status: "pruned",
+      ...place,
+    });
 });
 
 test("A call that is under way during a recovery is told so before its time is over", async () => {

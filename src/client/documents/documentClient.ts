@@ -18,7 +18,7 @@ import { type Schema, validate } from "../../application/schema.ts";
 import { NOT_JSON, parseStrictJson } from "../../application/parseJson.ts";
 import type { CairnClient } from "../client.ts";
 import { HttpCaller } from "../request/httpRequest.ts";
-import { isSameNode, NodePool } from "../request/nodePool.ts";
+import { isSameNode } from "../request/nodePool.ts";
 import { newSalt } from "../salt.ts";
 import { type IdentityFailure, INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "../sealed/secretKeys.ts";
 import type { AgeIdentity, EncryptionKeys } from "../sealed/index.ts";
@@ -588,8 +588,7 @@ function createOwnNodesCaller(caller: HttpCaller, urls: readonly string[] | unde
     (url) =>
       nodes.all.find((node) => isSameNode(node.url, url)) ?? throwInvalidArgument(`ownNodes: the client lacks ${url}`),
   );
-  const token = Object.fromEntries(own.map((node) => [node.url, node.token]));
-  return new HttpCaller(new NodePool(Object.keys(token), token, platform), platform, onStale);
+  return new HttpCaller(nodes.copy(own), platform, onStale);
 }
 
 function createErasedError(): DocumentError {

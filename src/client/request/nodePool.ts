@@ -68,12 +68,10 @@ export class NodePool {
     this.#preferred = 0;
   }
 
-  /** Makes a pool of the same nodes whose failures and pauses do not hold up the requests of this one. */
-  copy(): NodePool {
-    const tokens = Object.fromEntries(this.all.map(({ url, token }) => [url, token]));
-    const copy = new NodePool(Object.keys(tokens), tokens, this.#platform);
-    copy.#preferred = this.#preferred;
-    return copy;
+  /** Makes a pool of these nodes, in this order, whose failures and pauses do not hold up the requests of this one. */
+  copy(nodes = [...this.all.slice(this.#preferred), ...this.all.slice(0, this.#preferred)]): NodePool {
+    const tokens = Object.fromEntries(nodes.map(({ url, token }) => [url, token]));
+    return new NodePool(Object.keys(tokens), tokens, this.#platform);
   }
 
   /**

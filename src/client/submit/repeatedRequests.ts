@@ -11,7 +11,7 @@ import {
 } from "../../application/approvalRequestSteps.ts";
 import { stringifySorted } from "../../application/json.ts";
 import { fetchEndingTransaction } from "../approvalRequestHistory.ts";
-import { findDoubt, type Placed } from "./outcome.ts";
+import { describeDoneCall, findDoubt, type Placed, type Warned } from "./outcome.ts";
 
 /** Maximum number of pages of waiting requests that are searched for one call. */
 const PAGES_MAX = 25;
@@ -30,12 +30,13 @@ type Fields = Readonly<Record<string, unknown>>;
  * Gives an outcome the results of the requests that have been executed since. A request that has ended without running stays
  * in `waiting`, so that nobody takes it for done, and gets a warning.
  * A request that was executed during the call stays too, so that a quick approver does not change a first submission's answer.
- * @returns undefined if a request has been executed, and no node has its result
+ * If no node has the result of an executed request, the outcome loses its receipt, which would say that it waits.
  */
-export async function updateRequests(first: Placed, reader: RequestReader): Promise<Placed | undefined> {
-  const { waiting: steps = [], ...outcome } = first;
-  if (steps.length === 0 || !isObject(first.receipt)) return first;
-  let { result } = first.receipt as Fields;
+export async function updateRequests(first: Placed, reader: RequestReader): Promise<Placed & Warned> {
+  const { waiting: steps = [], receipt, ...outcome } = first;
+  if (steps.length === 0 || !isObject(receipt)) return first;
+  let { result } = receipt as Fields;
+  let lacksResult = false;
   const [waiting, warnings] = [[] as Waiting[], [] as string[]];
   for (const step of steps) {
     const { request } = step;
@@ -49,7 +50,7 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
         continue;
       }
       const approval = findExecution((Object(ending?.receipt) as Fields)["result"], request);
-      if (approval === undefined) return undefined;
+      lacksResult ||= approval === undefined;
       // The outcomes of `approveEach` lack these fields of an approval.
       result = replaceApproval(result, request, { approvedBy: now["approvedBy"], missing: 0, ...approval });
       continue;
@@ -59,12 +60,13 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
     if (isUnexecutedEnd(status) && blockedBy === undefined)
       warnings.push(`${step.operation} ${describeRequestStep({ ...step, status } as Ended)} (request ${request})`);
   }
+  if (lacksResult && waiting.length === 0) return { ...outcome, warning: describeDoneCall(first) };
   return {
     ...outcome,
-    receipt: { ...first.receipt, result },
+    ...(!lacksResult && { receipt: { ...receipt, result } }),
     ...(waiting.length > 0 && { waiting }),
     ...(warnings.length > 0 && { warning: warnings.join("; ") }),
-  } as Placed;
+  };
 }
 
 /** Finds the approval that has executed a request in the result of one operation, of a list, or of `approveEach`. */

@@ -14,14 +14,12 @@ import { type NodeResponse, type HttpCaller, type NoResponse, TIME_ERROR_MS } fr
 import { type RequestBatcher, WAIT_SLICE_MS } from "./requestBatcher.ts";
 import type { PooledNode } from "../request/nodePool.ts";
 import {
-  clearDoubt,
   EXPIRED_TEXT,
-  findDoubt,
   markAsOld,
   type Outcome,
   toOutcomeIfStatusReached,
   parseTransactionReplies,
-  type Placed,
+  type PlacedReply,
   type Refusal,
   type Unknown,
   type WaitFor,
@@ -107,8 +105,6 @@ export interface SubmissionItem {
   wasSent: boolean;
   /** Start of this call's first attempt to send the transaction, by the monotonic clock, ms. */
   firstSentAt?: number;
-  /** True once a node has told this call that the transaction is not in the chain yet. */
-  wasCalledNew?: true;
   /** True if a node may have accepted the transaction in this call without the client knowing. */
   mayBeAccepted: boolean;
   isPending: boolean;
@@ -353,12 +349,10 @@ export class Submission<T extends SubmissionItem> {
       case "pending":
         if (wait === "accepted" && !item.expiryRefusal) item.settled = { status: "accepted", id };
         else if ("refusal" in reply && reply.refusal) this.#onRefusedLate(item, reply.refusal);
-        item.mayBeAccepted = item.wasCalledNew = true;
+        item.mayBeAccepted = true;
         return;
       case "placed":
-        if (typeof reply.receivedAt === "number") this.#locateCall(item, reply.placed, reply.receivedAt);
-        // A node of release 0.7.0 tells no time, and the block is probably this call's own.
-        else if (item.wasCalledNew) clearDoubt(reply.placed);
+        this.#markIfOld(item, reply);
         item.settled = toOutcomeIfStatusReached(reply.placed, wait);
         item.mayBeAccepted = true;
         return;
@@ -395,15 +389,16 @@ export class Submission<T extends SubmissionItem> {
   }
 
   /**
-   * Places a call that may be a first submission on the producers' clocks, by the arrival of its last request. That
-   * request's travel time makes the call seem later than it was, so nothing that happened before counts as part of it.
+   * Marks a receipt that may be older than its call. If that may be a first submission, the arrival of its last request
+   * places it on the producers' clocks. That request's travel time makes the call seem later than it was, so nothing that
+   * happened before counts as part of it.
    */
-  #locateCall({ firstSentAt = 0, mayBeAccepted, wasCalledNew }: T, placed: Placed, receivedAt: number): void {
-    const wasInChain = findDoubt(placed) !== undefined;
-    if (wasInChain && !mayBeAccepted) return;
-    const offsetMs = receivedAt - this.#sentAt;
-    const isDuringCall = (time: number) => firstSentAt < time - offsetMs && time - offsetMs <= readMonotonicClock();
-    markAsOld(placed, { wasInChain: wasInChain && !wasCalledNew, isDuringCall });
+  #markIfOld({ firstSentAt = 0, mayBeAccepted }: T, { placed, wasInChain, receivedAt }: PlacedReply): void {
+    if (typeof receivedAt === "number" && (mayBeAccepted || !wasInChain)) {
+      const offsetMs = receivedAt - this.#sentAt;
+      const isDuringCall = (time: number) => firstSentAt < time - offsetMs && time - offsetMs <= readMonotonicClock();
+      markAsOld(placed, { isDuringCall });
+    } else if (wasInChain) markAsOld(placed);
   }
 
   #onRefusedLate(item: T, refusal: Refusal): void {

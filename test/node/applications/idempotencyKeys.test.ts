@@ -176,21 +176,50 @@ test.each([
   expect(await client.submit(bytes)).toEqual({ ...first, warning: expect.stringContaining("may have ended") });
 });
 
-test("While no node can tell whether a request still waits, only a certain repetition has an unknown outcome", async () => {
-  const { bytes } = await connect().prepare({ refund: { to: "no quorum" } });
-  let skippedMs = 0;
+test("While no node can tell whether a request still waits, each submission keeps its outcome, with a warning", async () => {
+  const prepare = () => connect().prepare({ refund: { to: "no quorum" } }, { idempotencyKey: "no quorum" });
+  const [first, second] = [await prepare(), await prepare()];
   const cutOff = changeReplies(
     (reply) => ({ receivedAt: Date.now(), ...reply }),
-    () => ((skippedMs += 30_000), answerError(503, "NO_QUORUM")),
+    (url) => (url.includes("linearizable=true") ? answerError(503, "NO_QUORUM") : undefined),
   );
-  const platform = { fetch: cutOff, now: () => Date.now() + skippedMs };
-  const submit = () => new CairnClient(node.url, { platform }).submit(bytes, { timeoutMs: 60_000 });
-  expect(await submit()).toMatchObject({
-    status: "irreversible",
-    waiting: [{ operation: "refund" }],
-    warning: expect.stringContaining("may have ended"),
-  });
-  await expect(submit()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
+  for (const { bytes } of [first, first, second])
+    expect(await new CairnClient(node.url, { platform: { fetch: cutOff } }).submit(bytes)).toMatchObject({
+      status: "irreversible",
+      id: first.id,
+      waiting: [{ operation: "refund" }],
+      warning: expect.stringContaining("may have ended"),
+    });
+});
+
+test.each(["ending gone", undefined])(
+  "The stored bytes of a request with the key %s are done without a receipt if no node has the block that has run it",
+  async (idempotencyKey) => {
+    const call = {
+      refund: { to: `gone with ${idempotencyKey}` },
+      nonce: "01".repeat(16),
+      expiresAt: Date.now() + 25_000,
+    };
+    const { bytes } = await connect().prepare(call, { idempotencyKey });
+    const { id, height, index, waiting } = await node.client.submit(bytes);
+    await connect(bob).submit.approve({ request: waiting[0].request });
+    const gone: Fetch = async (url, init) =>
+      url.includes("/transactions?") ? answerError(410, "BLOCKS_GONE") : fetch(url, init);
+    const client = new CairnClient(node.url, { platform: { fetch: gone } });
+    const done = { status: "irreversible", id, height, index, warning: expect.stringMatching(/^already done/) };
+    expect([await client.submit(bytes), ...(await client.submitMany([bytes]))]).toEqual([done, done]);
+    expect(await connect(ann, gone).outcome(call, { idempotencyKey })).toEqual(done);
+  },
+);
+
+test("A transaction with two requests names the one that waits if no node has the block that has run the other", async () => {
+  const { bytes } = await connect().prepare([{ refund: { to: "one of two" } }, { refund: { to: "two of two" } }]);
+  const { receipt: _, waiting, ...place } = await node.client.submit(bytes);
+  await connect(bob).submit.approve({ request: waiting[0].request });
+  const gone: Fetch = async (url, init) =>
+    url.includes("/transactions?") ? answerError(410, "BLOCKS_GONE") : fetch(url, init);
+  const again = await new CairnClient(node.url, { platform: { fetch: gone } }).submit(bytes);
+  expect(again).toEqual({ ...place, waiting: [waiting[1]] });
 });
 
 test("A first submission of a request does not wait for its deadline if its node is gone afterwards", async () => {
@@ -224,16 +253,16 @@ test("A first submission of a request does not wait for its deadline if its node
 });
 
 test.each([
-  ["this release", {}, expect.stringContaining("may have ended")],
-  ["release 0.7.0", { receivedAt: undefined }, undefined],
-])("A first submission that was pending keeps its outcome if a node of %s answers no query", async (to, told, text) => {
+  ["this release", {}],
+  ["release 0.7.0", { receivedAt: undefined }],
+])("A first submission that was pending keeps its outcome if a node of %s answers no query", async (to, told) => {
   const slow = changeReplies(
     (reply) => (reply.status === "inChain" ? { ...reply, ...told } : { id: reply.id, status: "pending" }),
     () => new Response("Bad Gateway", { status: 502 }),
   );
   const client = new CairnClient(node.url, { platform: { fetch: slow } });
   const { waiting, warning } = await client.submit(await connect().prepare({ refund: { to } }), { timeoutMs: 10_000 });
-  expect([waiting.length, warning]).toEqual([1, text]);
+  expect([waiting.length, warning]).toEqual([1, expect.stringContaining("may have ended")]);
 });
 
 test("A pause that a proxy asks of the question about a request holds up no later submission", async () => {
@@ -375,20 +404,26 @@ test("A call whose receipt no node has counts as done only if its key says so", 
   await expect(pay("never")).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
-test("A transaction that has used its key keeps its outcome when no node has its receipt", async () => {
-  const prepared = await connect().prepare({ pay: { to: "own" } }, { idempotencyKey: "own" });
-  const { id, height, index } = await node.client.submit(prepared);
-  const dropReceipt = changeReplies(({ receipt: _, ...reply }) => ({ ...reply, status: "inChain" }));
-  const bare: Fetch = async (url, init) =>
-    /transactions\/\w{64}$/.test(url) ? answerError(404, "TRANSACTION_NOT_FOUND") : dropReceipt(url, init);
-  const client = new CairnClient(node.url, { platform: { fetch: bare } });
-  const outcomes = [await client.submit(prepared), ...(await client.submitMany([prepared]))];
-  for (const outcome of outcomes) expect(outcome).toMatchObject({ status: "irreversible", id, height, index });
-  const app = client.for(payments, { signer: ann, onWarning: () => undefined });
-  await expect(app.submit.pay({ to: "own" }, { idempotencyKey: "new" })).rejects.toMatchObject({
-    code: "ALREADY_DONE",
-  });
-});
+test.each([
+  ["answers", undefined],
+  ["is missing", (url: string) => (url.includes("linearizable=true") ? answerError(503, "NO_QUORUM") : undefined)],
+])(
+  "A transaction that has used its key keeps its outcome when no node has its receipt, and a quorum %s",
+  async (to, query) => {
+    const prepared = await connect().prepare({ pay: { to } }, { idempotencyKey: to });
+    const { id, height, index } = await node.client.submit(prepared);
+    const dropReceipt = changeReplies(({ receipt: _, ...reply }) => ({ ...reply, status: "inChain" }), query);
+    const bare: Fetch = async (url, init) =>
+      /transactions\/\w{64}$/.test(url) ? answerError(404, "TRANSACTION_NOT_FOUND") : dropReceipt(url, init);
+    const client = new CairnClient(node.url, { platform: { fetch: bare } });
+    const outcomes = [await client.submit(prepared), ...(await client.submitMany([prepared]))];
+    for (const outcome of outcomes) expect(outcome).toMatchObject({ status: "irreversible", id, height, index });
+    const app = client.for(payments, { signer: ann, onWarning: () => undefined });
+    await expect(app.submit.pay({ to }, { idempotencyKey: `new ${to}` })).rejects.toMatchObject({
+      code: "ALREADY_DONE",
+    });
+  },
+);
 
 test("The keyed calls of a batch keep their outcomes when another one waits until the caller gives up", async () => {
   const prepare = (to: string) => connect().prepare({ pay: { to } }, { idempotencyKey: "early" });

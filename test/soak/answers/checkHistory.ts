@@ -73,7 +73,8 @@ function toOwnEffect(call: Call): Call {
 }
 
 /** Judges what the opener of a request is told of its order. */
-function judgeRequest(call: Call, order: Order | undefined, { actions, calls }: History): string | undefined {
+function judgeRequest(call: Call, order: Order | undefined, history: Judged): string | undefined {
+  const { actions, calls } = history;
   if (call.told === "done" && call.lacksResult) {
     const openedAt = Math.min(...calls.filter((each) => each.order === call.order).map(({ start }) => start));
     const mayBeGone = actions.some(
@@ -87,6 +88,9 @@ function judgeRequest(call: Call, order: Order | undefined, { actions, calls }: 
     const isRun = order?.runs.some(({ result }) => isDeepStrictEqual(result, call.result));
     return isRun ? undefined : "is told done, but its request was not executed with that result";
   }
+  // This warning says that the request's status is unknown, which takes a fault, like any unknown outcome.
+  if (call.told === "waiting" && /may have ended/.test(call.warning ?? ""))
+    return isDisturbed(call, call.signer, history) ? undefined : "is not told its request's status, without a fault";
   const approval = order?.kept.find(({ told, end }) => told === "done" && end < call.start);
   if (call.told !== "waiting" || approval === undefined) return undefined;
   // After its key has ended, the call opens another request. A recovery begins the heights again, so ids must tell then.

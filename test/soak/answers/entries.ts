@@ -86,11 +86,11 @@ async function askOutcome(request: Request): Promise<Answer> {
 async function submit(request: Request): Promise<Answer> {
   if (request.chain.plan.application === "kv")
     return readOutcome(await request.client.submit(toOperations(request) as never, toOptions(request)));
-  const { id, height, result, waiting } = await connect(request).submit[request.operation](
+  const { id, height, result, waiting, warning } = await connect(request).submit[request.operation](
     request.input,
     toOptions(request),
   );
-  return { id, height, ...readSuccess(result, waiting) };
+  return { id, height, warning, ...readSuccess(result, waiting) };
 }
 
 function prepare(request: Request): Promise<PreparedTransaction> {
