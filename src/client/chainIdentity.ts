@@ -8,6 +8,9 @@ import { type WithDeadline, type ReadOptions, TIMEOUT_MS } from "./request/failo
 import type { Outage } from "./request/retryUntil.ts";
 import { TimeLimit } from "./request/timeLimit.ts";
 
+/** Share of a call's time that a client waits for an identity which it knows already. */
+const REFRESH_SHARE = 1 / 4;
+
 export interface ChainIdentity {
   readonly chainId: string;
   readonly application: string;
@@ -62,7 +65,8 @@ export class ChainIdentityCache {
       const { chainId } = this.#caller;
       const known = (chainId ?? this.#known?.chainId) === this.#known?.chainId ? this.#known : undefined;
       if (known && !(mustBeRecent ? this.#caller.isIdle : this.#caller.mayOverestimateTime)) return known;
-      const left = Math.max(0, Math.min(until - platform.now(), known ? TIME_ERROR_MS : Number.POSITIVE_INFINITY));
+      const callMs = Math.max(0, until - platform.now());
+      const left = known ? Math.min(REFRESH_SHARE * callMs, TIME_ERROR_MS) : callMs;
       const question = (this.#question ??= this.#startRequest(left));
       question.waiting++;
       const limit = new TimeLimit(left, signal, platform);

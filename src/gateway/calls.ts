@@ -21,7 +21,7 @@ import {
   type PreparedTransaction,
   type Refusal,
 } from "../client/index.ts";
-import { isDoneWithoutResult } from "../client/submit/outcome.ts";
+import { isDoneWithoutResult, UNPROVEN_TEXT } from "../client/submit/outcome.ts";
 import { markUnsent } from "../client/submit/transactionEncoding.ts";
 import { unwrapOrFail } from "../system/failure.ts";
 import { type Answer, INPUT_FAULTS, Problem, STATUS } from "./answers.ts";
@@ -94,6 +94,7 @@ export class CallSubmitter {
     }
     if (outcome.status === "irreversible") return this.#toAnswer(outcome, deadline);
     if (outcome.status === "invalid") await this.#requireFinalRefusal(outcome, prepared, period, deadline);
+    if (outcome.warning === UNPROVEN_TEXT) throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", UNPROVEN_TEXT);
     throw toRefusalProblem(outcome);
   }
 

@@ -239,6 +239,13 @@ test.each<[string, Partial<History>, string?]>([
     { calls: [refuse({ id: "first", why: "TRANSACTION_EXPIRED" }), RESENT], executions: [RUN] },
     "is told not done, but was executed",
   ],
+  [
+    "expired bytes whose refusal warns that a copy may have run",
+    {
+      calls: [refuse({ id: "first", why: "TRANSACTION_EXPIRED", warning: "it may have run" }), RESENT],
+      executions: [RUN],
+    },
+  ],
   ["a new client that has lost the answer with a short limit", { ...UNINFORMED, hasShortExpiry: true }],
   ["a new client that has lost an answer, and then waits for a block", UNINFORMED, "ends unknown without a fault"],
   ["a read beside the call", { calls: [DONE], reads: [read(50, "absent")], executions: [RUN] }],

@@ -184,3 +184,21 @@ test("A refusal names this machine's clock only if that explains it", async () =
   expect(await refusalOf(-2_000, 90_000)).toBe("says EXPIRES_TOO_LATE");
   expect(await refusalOf(-2_000, -5_000)).toBe("says TRANSACTION_EXPIRED");
 });
+
+test("A client whose clock is behind leaves most of a short time limit to its call, if reads are slow", async () => {
+  let isSlow = false;
+  const nodes = new VirtualNodes({
+    a: ({ path, body, at }) => {
+      const headers = { "cairn-chain": "c".repeat(64), "cairn-time": `${at + 5_000}` };
+      if (path === "/v1/genesis")
+        return isSlow ? "hang" : json({ name: "a", producers: [], application: { name: "work" } }, 200, headers);
+      const id = toHex(computeTransactionId(body.subarray(scanVarint(body, 0).end)));
+      return json({ id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } }, 200, headers);
+    },
+  });
+  const app = nodes.client().for("work", { signer });
+  await nodes.run(app.outcome({ add: {} }));
+  isSlow = true;
+  nodes.time.now += 2_000;
+  expect(await nodes.run(app.outcome({ add: {} }, { timeoutMs: 800 }))).toMatchObject({ status: "irreversible" });
+});

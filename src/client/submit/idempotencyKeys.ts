@@ -16,7 +16,7 @@ import {
 import { ClientError, createArgumentError } from "../errors.ts";
 import { sendQuery } from "../query/query.ts";
 import type { QueryBatcher } from "../query/queryBatcher.ts";
-import type { ReadOptions, WithDeadline } from "../request/failoverReads.ts";
+import { CATCH_UP_TIMEOUT_MS, type ReadOptions, type WithDeadline } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import type { QueryOptions } from "../typedApplication.ts";
@@ -28,6 +28,7 @@ import {
   type Placed,
   type Refusal,
   toOutcomeIfStatusReached,
+  UNPROVEN_TEXT,
 } from "./outcome.ts";
 import { findWaitingRequests } from "./repeatedRequests.ts";
 import { RequestQuestions } from "./requestQuestions.ts";
@@ -109,12 +110,25 @@ export class IdempotencyKeys {
     const minHeight = "height" in outcome && outcome.chainId === undefined ? outcome.height : 0;
     const { applicationCode, message = "no node has the receipt" } = outcome as Partial<Refusal>;
     const isConflict = applicationCode === CONFLICTING_CALL;
-    const use = await this.#awaitIrreversibleUse(keyed, minHeight, patience).catch((error: ClientError) => {
-      if (isConflict) return undefined;
-      // The chain has gone back to code without keys, so the next call is refused before it is sent.
-      if (isUnknownQuery(error)) this.#isSupported = false;
-      throw error.code === "ABORTED" ? error : unknown(isUnknownQuery(error) ? KEYLESS_TEXT : error.message);
-    });
+    // Code with keys fails a repetition before its operations run, so another failure in a block needs no confirmation.
+    const hasFailed = outcome.status === "rejected" && applicationCode !== REPEATED_CALL;
+    const deadline = Math.min(
+      patience.deadline,
+      hasFailed ? this.#caller.platform.now() + CATCH_UP_TIMEOUT_MS : Infinity,
+    );
+    let use: KeyUse | undefined;
+    try {
+      use = await this.#awaitIrreversibleUse(keyed, minHeight, { ...patience, deadline });
+    } catch (error) {
+      if (isConflict) return outcome;
+      if (isUnknownQuery(error)) {
+        // The chain has gone back to code without keys, so the next call is refused before it is sent.
+        this.#isSupported = false;
+        throw unknown(KEYLESS_TEXT);
+      }
+      if (hasFailed) return { ...outcome, warning: UNPROVEN_TEXT };
+      throw (error as ClientError).code === "ABORTED" ? error : unknown((error as ClientError).message);
+    }
     if (use?.hash === keyed.hash) return this.#fetchOutcome(keyed, use, outcome, patience);
     if (outcome.status === "irreversible" || applicationCode === REPEATED_CALL) throw unknown(message);
     return isConflict && use ? ({ ...outcome, usedBy: { id: use.id, height: use.height } } as Outcome) : outcome;

@@ -22,6 +22,7 @@ import {
   type PlacedReply,
   type Refusal,
   type Unknown,
+  UNPROVEN_TEXT,
   type WaitFor,
   type TransactionReply,
 } from "./outcome.ts";
@@ -111,8 +112,6 @@ export interface SubmissionItem {
   refusal: Refusal | undefined;
   /** The application's reason against the transaction, if it gave one when a node may have had the transaction already. */
   lateRefusal?: Refusal;
-  /** The first node's refusal of a prepared transaction as expired, which holds once a block proves the expiry. */
-  expiryRefusal?: Refusal;
   /** Number of times that a node refused the transaction for lack of capacity. */
   timesFull: number;
   lastFailure: { readonly message: string; readonly systemCode?: string | undefined } | undefined;
@@ -249,9 +248,7 @@ export class Submission<T extends SubmissionItem> {
    * @returns whether any transaction got an outcome
    */
   async #sendToNode(node: PooledNode, open: readonly T[], asked: number): Promise<boolean> {
-    const { deadline, signal } = this.#target;
-    // A node refuses by its clock alone, and asks for no block that proves an expiry, unless somebody awaits the outcome.
-    const wait = open.every((item) => item.expiryRefusal) ? "irreversible" : this.#target.wait;
+    const { wait, deadline, signal } = this.#target;
     this.#askedAt = this.#caller.platform.now();
     const leftMs = this.#caller.nodes.computeAttemptTimeout(deadline - this.#askedAt, asked);
     // Ask the node to wait slightly less than the client's timeout, so that the response arrives in time.
@@ -347,7 +344,7 @@ export class Submission<T extends SubmissionItem> {
     switch (reply.kind) {
       case "accepted":
       case "pending":
-        if (wait === "accepted" && !item.expiryRefusal) item.settled = { status: "accepted", id };
+        if (wait === "accepted") item.settled = { status: "accepted", id };
         else if ("refusal" in reply && reply.refusal) this.#onRefusedLate(item, reply.refusal);
         item.mayBeAccepted = true;
         return;
@@ -367,11 +364,10 @@ export class Submission<T extends SubmissionItem> {
         else if ((item.mayBeAccepted || item.wasKnown) && !PERMANENT_ERROR_CODES.has(refusal.code))
           item.refusal = refusal;
         // Another process may have sent a stored copy of a prepared transaction before its expiry, or before a recovery.
-        else if (refusal.code === EXPIRED_CODE && !item.draft.isNew) item.refusal = item.expiryRefusal = refusal;
-        else if (maySignAgain && !item.draft.isNew) item.refusal = refusal;
+        else if (!item.draft.isNew && (isOutOfTime || maySignAgain)) item.refusal = refusal;
         else if (!isOutOfTime) item.settled = { status: reply.kind, id, ...refusal };
         else if (this.#renewExpiry(item)) return;
-        else if (this.#isOnlyEarly(item, refusal) || !item.draft.isNew) item.refusal = refusal;
+        else if (this.#isOnlyEarly(item, refusal)) item.refusal = refusal;
         else item.settled = { status: reply.kind, id, ...this.#explainExpiry(item, refusal)! };
         return;
       }
@@ -424,14 +420,16 @@ export class Submission<T extends SubmissionItem> {
     const isAbsent = expiresAt >= (absentFrom ?? Number.POSITIVE_INFINITY);
     const { refusal } = item;
     const isInNoEarlierChain = state?.status === "unknown" && expiresAt >= (state.unrecordedBefore ?? 0);
-    const isFirstRefusal = refusal && !item.mayBeAccepted && !item.wasKnown && !item.expiryRefusal;
+    const isFirstRefusal = refusal && !item.mayBeAccepted && !item.wasKnown && state?.status !== "pending";
     const hasExpired = state !== undefined && isProvablyAbsent(state, expiresAt);
     if (state !== undefined && "height" in state) {
       markAsOld(state);
       item.settled = toOutcomeIfStatusReached(state, wait);
-    } else if (isInNoEarlierChain && isFirstRefusal && !this.#isOnlyEarly(item, refusal))
+    } else if (isFirstRefusal && !this.#isOnlyEarly(item, refusal)) {
+      // The refusal of an original stands, because some nodes and proxies can never prove that no copy has run.
+      if (!(refusal.code === EXPIRED_CODE ? hasExpired : isInNoEarlierChain)) item.warning = UNPROVEN_TEXT;
       item.settled = { status: "invalid", id, ...this.#explainExpiry(item, refusal)! };
-    else if (hasExpired || (await this.#host.isFutile(item, isAbsent && isInNoEarlierChain))) {
+    } else if (hasExpired || (await this.#host.isFutile(item, isAbsent && isInNoEarlierChain))) {
       // These bytes cannot run, but another client may have signed the caller's nonce for the recovered chain.
       const maySignAgain = item.wasKnown && refusal?.code === BAD_SIGNATURE_CODE;
       if (maySignAgain && this.#host.requeueForOtherChain(item)) item.owner = undefined;
@@ -463,11 +461,7 @@ export class Submission<T extends SubmissionItem> {
    * unknown limit was the cause.
    */
   #onExpired(item: T): void {
-    const { refusal, lateRefusal, expiryRefusal, transaction } = item;
-    if (expiryRefusal) {
-      item.settled = { status: "invalid", id: transaction.id, ...this.#explainExpiry(item, expiryRefusal)! };
-      return;
-    }
+    const { refusal, lateRefusal, transaction } = item;
     const hadTime = transaction.expiresAt > this.#startedAt + this.#caller.aheadMs;
     if ((!hadTime || item.metMigration || item.isCutShort) && this.#renewExpiry(item)) return;
     // The reason of a node's last refusal goes first, unless it is only the expiry.

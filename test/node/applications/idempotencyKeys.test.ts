@@ -396,6 +396,28 @@ test("A refused repetition is not reported as failed when the query of its key i
   await expect(pay(shut)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
+test.each([
+  ["is refused", () => answerError(403, "FORBIDDEN")],
+  ["reaches no node", () => answerError(502, "BAD_GATEWAY")],
+])(
+  "A call that has failed in a block keeps its failure, with a warning, if the query of its key %s",
+  async (to, query) => {
+    const error = { code: "TRANSACTION_FAILED", message: "FULL: no" };
+    let skippedMs = 0;
+    const failing = changeReplies(
+      ({ id }) => ({ id, status: "rejected", height: 1, index: 0, error }),
+      () => ((skippedMs += 4_000), query()),
+    );
+    const client = new CairnClient(node.url, { platform: { fetch: failing, now: () => Date.now() + skippedMs } });
+    expect(await client.for(payments, { signer: ann }).outcome({ pay: { to } }, { idempotencyKey: to })).toMatchObject({
+      status: "rejected",
+      applicationCode: "FULL",
+      warning: expect.stringContaining("it may have run"),
+    });
+    expect(skippedMs).toBeLessThanOrEqual(12_000);
+  },
+);
+
 test("A call whose receipt no node has counts as done only if its key says so", async () => {
   const withoutReceipt = () => changeReplies(({ id, height, index }) => ({ id, status: "inChain", height, index }));
   const pay = (to: string) => connect(ann, withoutReceipt()).submit.pay({ to }, { idempotencyKey: "bare" });

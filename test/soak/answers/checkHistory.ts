@@ -163,10 +163,14 @@ function isFinalRefusal(call: Call, { calls }: Order): boolean {
   );
 }
 
-/** Whether another call can execute bytes that their first node has refused. Only a reset of the time revives expired ones. */
+/**
+ * Whether another call can execute bytes that their first node has refused. Expired ones can run only after a reset of the
+ * time, and a refusal has to warn if they may have run before.
+ */
 function mayRunLater(call: Call, { calls }: Order, { actions }: History): boolean {
   const isRevived = actions.some(({ end, recovery }) => recovery?.resetTo !== undefined && end > call.end);
-  if (call.isResent || (/expired/i.test(call.why ?? "") && !isRevived)) return false;
+  const isWarned = /may have run/.test(call.warning ?? "");
+  if (call.isResent || (/expired/i.test(call.why ?? "") && !isRevived && !isWarned)) return false;
   return calls.some(({ isResent, id }) => isResent && id === call.id);
 }
 

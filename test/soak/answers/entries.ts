@@ -136,7 +136,7 @@ function readOutcome(outcome: Outcome | Unknown): Answer {
     }
     case "invalid":
     case "rejected":
-      return readFailure(id, outcome.code, outcome.message, outcome.applicationCode);
+      return { ...readFailure(id, outcome.code, outcome.message, outcome.applicationCode), warning };
     case "expired":
       return readFailure(id, status, outcome.refusal?.message ?? "", outcome.refusal?.applicationCode);
     case "unknown":
