@@ -64,6 +64,8 @@ for (const [name, input] of Object.entries(ENTRIES)) {
     plugins: [lightApart, forBrowsers, recordPackages],
     // Browsers have no Buffer, so the faster paths that use it are left out.
     transform: { define: { "typeof Buffer": '"undefined"' } },
+    // The name of a constant is shorter than its text.
+    optimization: { inlineConst: false },
     treeshake: {
       moduleSideEffects: false,
       propertyReadSideEffects: false,

@@ -21,7 +21,7 @@ import {
   type PreparedTransaction,
   type Refusal,
 } from "../client/index.ts";
-import { isDoneWithoutResult, UNPROVEN_TEXT } from "../client/submit/outcome.ts";
+import { isDoneWithoutResult, UNTOLD_TEXT } from "../client/submit/outcome.ts";
 import { markUnsent } from "../client/submit/transactionEncoding.ts";
 import { unwrapOrFail } from "../system/failure.ts";
 import { type Answer, INPUT_FAULTS, Problem, STATUS } from "./answers.ts";
@@ -88,13 +88,15 @@ export class CallSubmitter {
         error instanceof ClientError && error.code === "ALREADY_DONE" ? error : Promise.reject(error as Error),
       );
     const outcome = await this.#chain.awaitOnOwnChain(submitted);
+    if (!(outcome instanceof ClientError) && outcome.status === "invalid")
+      await this.#requireFinalRefusal(outcome, prepared, period, deadline);
+    const doubt = outcome instanceof ClientError ? outcome.message : outcome.warning;
+    if (doubt?.includes(UNTOLD_TEXT)) throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", doubt);
     if (outcome instanceof ClientError || isDoneWithoutResult(outcome)) {
       const { id, height } = outcome instanceof ClientError ? outcome.details : (outcome as Placed);
       return { status: STATUS.resultPruned, body: { status: "pruned", id, height } };
     }
     if (outcome.status === "irreversible") return this.#toAnswer(outcome, deadline);
-    if (outcome.status === "invalid") await this.#requireFinalRefusal(outcome, prepared, period, deadline);
-    if (outcome.warning === UNPROVEN_TEXT) throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", UNPROVEN_TEXT);
     throw toRefusalProblem(outcome);
   }
 

@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
-import { describeDoneCall, UNPROVEN_TEXT } from "../../src/client/submit/outcome.ts";
+import { describeDoneCall, UNPROVEN_TEXT, UNTOLD_TEXT } from "../../src/client/submit/outcome.ts";
 import { reserveAddress } from "../fixtures/resources.ts";
 import { openBank, toToken } from "./fixture.ts";
 
@@ -68,12 +68,16 @@ test("A call that is done, but whose result no node has, is not to be repeated",
     });
 });
 
-test("A failure is not final while no node tells whether an earlier copy of the call has run", async () => {
+test("No answer is final while no node tells what has become of an earlier copy of the call", async () => {
   const { ask } = await start();
   const failure = { status: "rejected", code: "TRANSACTION_FAILED", message: "FROZEN: no", warning: UNPROVEN_TEXT };
-  const submit = vi.spyOn(CairnClient.prototype, "submit").mockResolvedValueOnce(failure);
+  const submit = vi
+    .spyOn(CairnClient.prototype, "submit")
+    .mockResolvedValueOnce(failure)
+    .mockRejectedValueOnce(new ClientError("ALREADY_DONE", `already done; ${UNTOLD_TEXT}`));
   onTestFinished(() => submit.mockRestore());
-  expect(await ask("ann", "/calls/pay", { to: "unproven", cents: 1 }, "unproven")).toMatchObject({ http: 503 });
+  for (const key of ["unproven", "untold"])
+    expect(await ask("ann", "/calls/pay", { to: "unproven", cents: 1 }, key)).toMatchObject({ http: 503 });
 });
 
 test("A call that is under way during a recovery is told so before its time is over", async () => {

@@ -19,6 +19,7 @@ import type { QueryBatcher } from "../query/queryBatcher.ts";
 import { CATCH_UP_TIMEOUT_MS, type ReadOptions, type WithDeadline } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
+import { TimeLimit, untilAborted } from "../request/timeLimit.ts";
 import type { QueryOptions } from "../typedApplication.ts";
 import { readKeyedOperations } from "./keyedOperations.ts";
 import {
@@ -29,10 +30,11 @@ import {
   type Refusal,
   toOutcomeIfStatusReached,
   UNPROVEN_TEXT,
+  UNTOLD_TEXT,
 } from "./outcome.ts";
 import { findWaitingRequests } from "./repeatedRequests.ts";
 import { RequestQuestions } from "./requestQuestions.ts";
-import { findTransactionOnAnyNode } from "./transactionState.ts";
+import { findTransactionOnAnyNode, type TransactionState } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
 
 /** Pause between two looks at a first transaction that is not irreversible yet, ms. */
@@ -165,24 +167,41 @@ export class IdempotencyKeys {
 
   /** @param own the outcome of the caller's transaction, which stands if that has used the key itself */
   async #fetchOutcome(keyed: KeyedCall, { id, height }: KeyUse, own: Outcome, patience: Patience): Promise<Outcome> {
-    const [{ platform }, { deadline, signal }] = [this.#caller, patience];
+    const { platform } = this.#caller;
+    const lookup = this.#lookUpFirst(id, patience);
+    // A frozen node can hold the lookup until the deadline, so the question about requests begins at half time.
+    const half = new TimeLimit((patience.deadline - platform.now()) / 2, patience.signal, platform);
+    const early = await untilAborted(lookup, half.signal);
+    half.end();
+    let warning = `${describeDoneCall({ id, height })}. If it needed approvals, the operation may not have run`;
+    const waiting = hasReceipt(early)
+      ? []
+      : await this.#questions
+          .ask((reader) => findWaitingRequests(keyed, height, reader), patience)
+          .catch(() => ((warning += `; ${UNTOLD_TEXT}`), []));
+    const state = await lookup;
+    if (hasReceipt(state))
+      return this.#questions.update(toOutcomeIfStatusReached(state, "irreversible") as Placed, patience);
+    const isOwn = own.id === id && own.status === "irreversible" && own.receipt === undefined;
+    if (waiting.length > 0) return { ...(isOwn ? own : { status: "irreversible", id, height, index: -1 }), waiting };
+    if (isOwn) return { ...own, warning };
+    throw new ClientError("ALREADY_DONE", warning, { id, height });
+  }
+
+  /** Looks up the transaction that has used a key; undefined if no node answers in time. */
+  async #lookUpFirst(id: string, { deadline, signal }: Patience): Promise<TransactionState | undefined> {
+    const { platform } = this.#caller;
     const lookUp = () => findTransactionOnAnyNode(id, { timeoutMs: deadline - platform.now(), signal }, this.#caller);
     for (; ; await platform.sleep(POLL_MS, signal)) {
       const state = await retryUntil({ deadline, signal }, platform, lookUp).catch(() => undefined);
       // Another node than the one that has named the transaction may lag behind.
-      if (state?.status === "pending" || state?.status === "included") continue;
-      if (state?.status === "irreversible" && state.receipt !== undefined)
-        return this.#questions.update(toOutcomeIfStatusReached(state, "irreversible") as Placed, patience);
-      const isOwn = own.id === id && own.status === "irreversible" && own.receipt === undefined;
-      const waiting = await this.#questions
-        .ask((reader) => findWaitingRequests(keyed, height, reader), patience)
-        .catch(() => []);
-      if (waiting.length > 0) return { ...(isOwn ? own : { status: "irreversible", id, height, index: -1 }), waiting };
-      const warning = `${describeDoneCall({ id, height })}. If it needed approvals, the operation may not have run`;
-      if (isOwn) return { ...own, warning };
-      throw new ClientError("ALREADY_DONE", warning, { id, height });
+      if (state?.status !== "pending" && state?.status !== "included") return state;
     }
   }
+}
+
+function hasReceipt(state: TransactionState | undefined): state is TransactionState & Placed {
+  return state?.status === "irreversible" && state.receipt !== undefined;
 }
 
 function isUnknownQuery(error: unknown): boolean {

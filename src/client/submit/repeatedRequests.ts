@@ -10,7 +10,7 @@ import {
   type Waiting,
 } from "../../application/approvalRequestSteps.ts";
 import { stringifySorted } from "../../application/json.ts";
-import { fetchEndingTransaction } from "../approvalRequestHistory.ts";
+import type { fetchEndingTransaction } from "../approvalRequestHistory.ts";
 import { describeDoneCall, findDoubt, type Placed, type Warned } from "./outcome.ts";
 
 /** Maximum number of pages of waiting requests that are searched for one call. */
@@ -20,8 +20,8 @@ const PAGES_MAX = 25;
 export interface RequestReader {
   /** Runs a linearizable query; undefined if the application lacks it. */
   readonly query: (name: string, input: unknown) => Promise<unknown>;
-  readonly get: (path: string) => Promise<unknown>;
-  readonly getGenesis: () => Promise<Fields>;
+  /** Fetches the transaction that has ended a request; undefined if no node has it. */
+  readonly findEnding: (request: string, endHeight: unknown) => ReturnType<typeof fetchEndingTransaction>;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -44,7 +44,7 @@ export async function updateRequests(first: Placed, reader: RequestReader): Prom
     const { status, blockedBy, endHeight } = now;
     // An application with version 1 of accounts can have its own query of that name, with other fields and statuses.
     if (status === "executed" && endHeight !== undefined) {
-      const ending = await fetchEndingTransaction(request, endHeight, await reader.getGenesis(), reader.get);
+      const ending = await reader.findEnding(request, endHeight);
       if (ending && findDoubt(first)?.isDuringCall?.(ending.time)) {
         waiting.push(step);
         continue;

@@ -3,6 +3,7 @@
  * improve that outcome, so a question waits for a node that catches up, but not for one that is absent.
  */
 import { isObject } from "../../../base/jsonGuards.ts";
+import { fetchEndingTransaction } from "../approvalRequestHistory.ts";
 import type { ClientError } from "../errors.ts";
 import { sendQuery } from "../query/query.ts";
 import { QueryBatcher } from "../query/queryBatcher.ts";
@@ -13,11 +14,12 @@ import {
   WITHOUT_INITIAL_STATE,
 } from "../request/failoverReads.ts";
 import { HttpCaller } from "../request/httpRequest.ts";
+import type { PooledNode } from "../request/nodePool.ts";
 import type { Patience } from "../request/retryUntil.ts";
-import type { Placed, Warned } from "./outcome.ts";
+import { type Placed, UNTOLD_TEXT, type Warned } from "./outcome.ts";
 import { type RequestReader, updateRequests } from "./repeatedRequests.ts";
 
-const UNCONFIRMED_TEXT = "if this transaction was submitted before, its requests may have ended; no node has told";
+const UNCONFIRMED_TEXT = `if this call was also sent earlier, its requests may have ended; ${UNTOLD_TEXT}`;
 
 const NO_SUCH_QUERY: ReadonlySet<string | undefined> = new Set([
   "UNKNOWN_QUERY",
@@ -60,11 +62,20 @@ export class RequestQuestions {
 
 function createRequestReader(patience: Patience, caller: HttpCaller, batcher: QueryBatcher): RequestReader {
   const how = { ...patience, onStale: () => undefined };
-  const get = (path: string, more = {}) =>
-    readWithFailover(path, { ...how, ...more }, caller, createResponseParser(isObject));
+  const readFrom =
+    (asked: HttpCaller, more = {}) =>
+    (path: string) =>
+      readWithFailover(path, { ...how, ...more }, asked, createResponseParser(isObject));
+  const { nodes, platform } = caller;
   return {
-    get,
-    getGenesis: () => get("/v1/genesis", { accept: WITHOUT_INITIAL_STATE }),
+    findEnding: async (request, endHeight) => {
+      const genesis = await readFrom(caller, { accept: WITHOUT_INITIAL_STATE })("/v1/genesis");
+      const search = (asked: HttpCaller) => fetchEndingTransaction(request, endHeight, genesis, readFrom(asked));
+      const searchAt = async (node: PooledNode) =>
+        (await search(new HttpCaller(nodes.copy([node]), platform))) ?? Promise.reject(new Error());
+      // A node that has pruned the block answers with an empty page, so every node is asked then.
+      return (await search(caller)) ?? Promise.any(nodes.all.map(searchAt)).catch(() => undefined);
+    },
     query: (name, input) =>
       sendQuery({ name, input: JSON.stringify(input) }, { ...how, linearizable: true, batcher }, caller).then(
         ({ result }) => result,

@@ -212,6 +212,43 @@ test.each(["ending gone", undefined])(
   },
 );
 
+/** Connects to the node under two names. `change` can answer in its place, and is told whether it is the first name. */
+function connectTwice(change: (url: string, isFirst: boolean, init: RequestInit) => Promise<Response> | undefined) {
+  const through: Fetch = (url, init) =>
+    change(url, url.startsWith("http://first"), init) ?? fetch(url.replace(/^http:..\w+/, node.url), init);
+  return new CairnClient(["http://first", "http://second"], { platform: { fetch: through } });
+}
+
+test("A repeated request gets its result from another node if the first one has pruned the block that has run it", async () => {
+  const { bytes } = await connect().prepare({ refund: { to: "empty page" } });
+  const { waiting } = await node.client.submit(bytes);
+  const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
+  const empty = async () => Response.json({ transactions: [], looked: null, next: null });
+  const client = connectTwice((url, isFirst) => (isFirst && url.includes("/transactions?") ? empty() : undefined));
+  expect(await client.submit(bytes)).toMatchObject({ receipt: { result } });
+});
+
+test("A repeated request waits although one node has pruned its block, and the lookup at the other hangs", async () => {
+  const refund = (app) => app.submit.refund({ to: "hangs" }, { idempotencyKey: "hangs", timeoutMs: 6_000 });
+  const { id, waiting } = await refund(connect());
+  const client = connectTwice((url, isFirst, { signal }) => {
+    if (!url.endsWith(id)) return undefined;
+    if (isFirst) return Promise.resolve(answerError(410, "BLOCKS_GONE"));
+    return once(signal, "abort").then(() => Promise.reject(new Error("aborted")));
+  });
+  expect(await refund(client.for(payments, { signer: ann }))).toMatchObject({ id, waiting });
+});
+
+test("A repetition gets its result from a node that returns in the second half of the time limit", async () => {
+  const pay = (app) => app.submit.pay({ to: "returns" }, { idempotencyKey: "returns", timeoutMs: 60_000 });
+  const first = await pay(connect());
+  let skippedMs = 0;
+  const away: Fetch = async (url, init) =>
+    url.endsWith(first.id) && skippedMs < 40_000 ? ((skippedMs += 10_000), answerError(502, "AWAY")) : fetch(url, init);
+  const client = new CairnClient(node.url, { platform: { fetch: away, now: () => Date.now() + skippedMs } });
+  expect(await pay(client.for(payments, { signer: ann }))).toEqual(first);
+});
+
 test("A transaction with two requests names the one that waits if no node has the block that has run the other", async () => {
   const { bytes } = await connect().prepare([{ refund: { to: "one of two" } }, { refund: { to: "two of two" } }]);
   const { receipt: _, waiting, ...place } = await node.client.submit(bytes);
@@ -443,6 +480,7 @@ test.each([
     const app = client.for(payments, { signer: ann, onWarning: () => undefined });
     await expect(app.submit.pay({ to }, { idempotencyKey: `new ${to}` })).rejects.toMatchObject({
       code: "ALREADY_DONE",
+      message: expect.stringMatching(query ? /no node has told$/ : /may not have run$/),
     });
   },
 );
