@@ -32,6 +32,8 @@ import { describeRequestNow } from "./requests.ts";
 /** Length of a period, ms, unless the chain allows only shorter lifetimes. */
 const PERIOD_MS = 60_000;
 const EXPIRED = "TRANSACTION_EXPIRED";
+const MAY_HAVE_JOINED_TEXT =
+  "no node has the receipt, so this request may be that of an earlier call with the same input";
 
 export interface Call {
   readonly caller: Caller;
@@ -94,6 +96,7 @@ export class CallSubmitter {
     if (doubt?.includes(UNTOLD_TEXT)) throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", doubt);
     if (outcome instanceof ClientError || isDoneWithoutResult(outcome)) {
       const { id, height } = outcome instanceof ClientError ? outcome.details : (outcome as Placed);
+      await this.#requireAllNodes(deadline);
       return { status: STATUS.resultPruned, body: { status: "pruned", id, height } };
     }
     if (outcome.status === "irreversible") return this.#toAnswer(outcome, deadline);
@@ -121,7 +124,7 @@ export class CallSubmitter {
   }
 
   async #toAnswer(outcome: Placed, deadline: number): Promise<Answer> {
-    const { id, height, receipt, warning } = outcome;
+    const { id, height, receipt, warning = receipt === undefined ? MAY_HAVE_JOINED_TEXT : undefined } = outcome;
     const [waiting] = readWaitingRequests(receipt).waiting ?? outcome.waiting ?? [];
     if (typeof receipt !== "object" && waiting === undefined)
       throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `no node has the receipt of transaction ${id}`);
@@ -134,6 +137,14 @@ export class CallSubmitter {
     }
     const { status, body } = await describeRequestNow(this.#chain, waiting, deadline);
     return { status, body: { ...body, ...placed } };
+  }
+
+  /** Throws "repeat it" while a node is away, because that one may have the result which the others lack. */
+  async #requireAllNodes(deadline: number): Promise<void> {
+    const how = { timeoutMs: Math.max(1, deadline - Date.now()) };
+    await Promise.all(this.#chain.nodes.map((node) => node.status(how))).catch(({ message }: ClientError) => {
+      throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `a node that may have the result is away: ${message}`);
+    });
   }
 
   /**

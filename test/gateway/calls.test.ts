@@ -68,6 +68,33 @@ test("A call that is done, but whose result no node has, is not to be repeated",
     });
 });
 
+test("A call is not called pruned while a node is away that may have its result", async () => {
+  const { ask } = await start();
+  const place = { id: "a".repeat(64), height: 7 };
+  const submit = vi.spyOn(CairnClient.prototype, "submit");
+  submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", describeDoneCall(place), place));
+  const status = vi.spyOn(CairnClient.prototype, "status").mockRejectedValue(new ClientError("UNREACHABLE", "away"));
+  onTestFinished(() => [submit, status].forEach((spy) => spy.mockRestore()));
+  expect(await ask("ann", "/calls/pay", { to: "away", cents: 1 }, "away")).toMatchObject({
+    http: 503,
+    detail: expect.stringContaining("may have the result"),
+  });
+});
+
+test("A call that waits, and whose receipt no node has, is warned that the request may be another call's", async () => {
+  const { ask } = await start();
+  const input = { to: "joined", cents: 1 };
+  const { id, height, waiting } = await app.submit.grant(input);
+  const submit = vi.spyOn(CairnClient.prototype, "submit");
+  submit.mockResolvedValueOnce({ status: "irreversible", id, height, index: -1, waiting });
+  onTestFinished(() => submit.mockRestore());
+  expect(await ask("ann", "/calls/grant", input, "joined")).toMatchObject({
+    http: 202,
+    warning: expect.stringContaining("an earlier call with the same input"),
+  });
+  await app.submit.withdrawApproval({ request: waiting[0].request });
+});
+
 test("No answer is final while no node tells what has become of an earlier copy of the call", async () => {
   const { ask } = await start();
   const failure = { status: "rejected", code: "TRANSACTION_FAILED", message: "FROZEN: no", warning: UNPROVEN_TEXT };

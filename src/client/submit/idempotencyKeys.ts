@@ -16,7 +16,7 @@ import {
 import { ClientError, createArgumentError } from "../errors.ts";
 import { sendQuery } from "../query/query.ts";
 import type { QueryBatcher } from "../query/queryBatcher.ts";
-import { CATCH_UP_TIMEOUT_MS, type ReadOptions, type WithDeadline } from "../request/failoverReads.ts";
+import type { ReadOptions, WithDeadline } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
 import { TimeLimit, untilAborted } from "../request/timeLimit.ts";
@@ -33,13 +33,13 @@ import {
   UNTOLD_TEXT,
 } from "./outcome.ts";
 import { findWaitingRequests } from "./repeatedRequests.ts";
-import { RequestQuestions } from "./requestQuestions.ts";
+import { RequestQuestions, shorten } from "./requestQuestions.ts";
 import { findTransactionOnAnyNode, type TransactionState } from "./transactionState.ts";
 import type { Draft } from "./unsentTransaction.ts";
 
 /** Pause between two looks at a first transaction that is not irreversible yet, ms. */
 const POLL_MS = 200;
-const KEYLESS_TEXT = "The code in force has no idempotency keys, so no node can tell until they return";
+const KEYLESS_TEXT = "No node can tell while the code in force has no idempotency keys";
 
 /** An idempotency key with the public key of its signer. */
 export interface OwnedKey {
@@ -114,13 +114,13 @@ export class IdempotencyKeys {
     const isConflict = applicationCode === CONFLICTING_CALL;
     // Code with keys fails a repetition before its operations run, so another failure in a block needs no confirmation.
     const hasFailed = outcome.status === "rejected" && applicationCode !== REPEATED_CALL;
-    const deadline = Math.min(
-      patience.deadline,
-      hasFailed ? this.#caller.platform.now() + CATCH_UP_TIMEOUT_MS : Infinity,
-    );
     let use: KeyUse | undefined;
     try {
-      use = await this.#awaitIrreversibleUse(keyed, minHeight, { ...patience, deadline });
+      use = await this.#awaitIrreversibleUse(
+        keyed,
+        minHeight,
+        hasFailed ? shorten(patience, this.#caller.platform) : patience,
+      );
     } catch (error) {
       if (isConflict) return outcome;
       if (isUnknownQuery(error)) {

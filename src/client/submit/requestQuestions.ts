@@ -15,7 +15,9 @@ import {
 } from "../request/failoverReads.ts";
 import { HttpCaller } from "../request/httpRequest.ts";
 import type { PooledNode } from "../request/nodePool.ts";
-import type { Patience } from "../request/retryUntil.ts";
+import type { Platform } from "../request/platform.ts";
+import { type Patience, retryUntil } from "../request/retryUntil.ts";
+import { TimeLimit } from "../request/timeLimit.ts";
 import { type Placed, UNTOLD_TEXT, type Warned } from "./outcome.ts";
 import { type RequestReader, updateRequests } from "./repeatedRequests.ts";
 
@@ -48,36 +50,53 @@ export class RequestQuestions {
   /** Throws ClientError if no node answers. */
   async ask<T>(question: (reader: RequestReader) => Promise<T>, patience: Patience): Promise<T> {
     const { nodes, platform } = this.#caller;
-    const deadline = Math.min(patience.deadline, platform.now() + CATCH_UP_TIMEOUT_MS);
     const caller = this.#pool?.caller ?? new HttpCaller(nodes.copy(), platform);
     const pool = (this.#pool ??= { caller, batcher: new QueryBatcher(caller), open: 0 });
     pool.open++;
     try {
-      return await question(createRequestReader({ ...patience, deadline }, caller, pool.batcher));
+      return await question(createRequestReader(patience, caller, pool.batcher));
     } finally {
       if (--pool.open === 0) this.#pool = undefined;
     }
   }
 }
 
+/** Limits the time for a read that can only improve an outcome. */
+export function shorten({ deadline, signal }: Patience, platform: Platform): Patience {
+  return { deadline: Math.min(deadline, platform.now() + CATCH_UP_TIMEOUT_MS), signal };
+}
+
 function createRequestReader(patience: Patience, caller: HttpCaller, batcher: QueryBatcher): RequestReader {
+  const { nodes, platform } = caller;
   const how = { ...patience, onStale: () => undefined };
+  // Once a request is known to have run, its result is worth waiting for, and a node serves few searches at a time.
   const readFrom =
     (asked: HttpCaller, more = {}) =>
     (path: string) =>
-      readWithFailover(path, { ...how, ...more }, asked, createResponseParser(isObject));
-  const { nodes, platform } = caller;
+      retryUntil({ ...how, ...more }, platform, () =>
+        readWithFailover(path, { ...how, ...more }, asked, createResponseParser(isObject)),
+      );
   return {
     findEnding: async (request, endHeight) => {
       const genesis = await readFrom(caller, { accept: WITHOUT_INITIAL_STATE })("/v1/genesis");
-      const search = (asked: HttpCaller) => fetchEndingTransaction(request, endHeight, genesis, readFrom(asked));
-      const searchAt = async (node: PooledNode) =>
-        (await search(new HttpCaller(nodes.copy([node]), platform))) ?? Promise.reject(new Error());
-      // A node that has pruned the block answers with an empty page, so every node is asked then.
-      return (await search(caller)) ?? Promise.any(nodes.all.map(searchAt)).catch(() => undefined);
+      const found = await fetchEndingTransaction(request, endHeight, genesis, readFrom(caller));
+      if (found !== undefined) return found;
+      // A node that has pruned the block answers with an empty page, so every node is asked.
+      const limit = new TimeLimit(CATCH_UP_TIMEOUT_MS, patience.signal, platform);
+      const searchAt = async (node: PooledNode) => {
+        const get = readFrom(new HttpCaller(nodes.copy([node]), platform), { signal: limit.signal });
+        return (await fetchEndingTransaction(request, endHeight, genesis, get)) ?? Promise.reject(new Error());
+      };
+      const other = await Promise.any(nodes.all.map(searchAt)).catch(() => undefined);
+      limit.end();
+      return other;
     },
     query: (name, input) =>
-      sendQuery({ name, input: JSON.stringify(input) }, { ...how, linearizable: true, batcher }, caller).then(
+      sendQuery(
+        { name, input: JSON.stringify(input) },
+        { ...how, ...shorten(patience, platform), linearizable: true, batcher },
+        caller,
+      ).then(
         ({ result }) => result,
         // An application without version 2 of accounts lacks the query, or has another of that name.
         (error: ClientError) =>

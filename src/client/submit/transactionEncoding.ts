@@ -1,5 +1,5 @@
 /** Encoding of transactions. Each is encoded once, so its id is known before it is sent. */
-import { decodeTransaction, computeTransactionId } from "../../../chain/block/transaction.ts";
+import { decodeTransaction, type Transaction, computeTransactionId } from "../../../chain/block/transaction.ts";
 import { NONCE_BYTES } from "../../../chain/constants.ts";
 import { countVarintBytes, writeVarint } from "../../../chain/block/protobufScan.ts";
 import { fromBase64Url } from "../../../base/base64url.ts";
@@ -119,9 +119,15 @@ export function toPreparedTransaction(
 
 /** @throws ClientError INVALID_ARGUMENT */
 export function attachTransactionId(bytes: Uint8Array): PreparedTransaction {
+  const { expiresAt } = requireTransaction(bytes);
+  return { id: toHex(computeTransactionId(bytes)), bytes, expiresAt };
+}
+
+/** @throws ClientError INVALID_ARGUMENT */
+export function requireTransaction(bytes: Uint8Array): Transaction {
   const decoded = decodeTransaction(bytes);
   if (!decoded.ok) throw createArgumentError("these bytes are not an encoded transaction");
-  return { id: toHex(computeTransactionId(bytes)), bytes, expiresAt: decoded.value.expiresAt };
+  return decoded.value;
 }
 
 /**

@@ -224,8 +224,14 @@ test("A repeated request gets its result from another node if the first one has 
   const { waiting } = await node.client.submit(bytes);
   const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
   const empty = async () => Response.json({ transactions: [], looked: null, next: null });
-  const client = connectTwice((url, isFirst) => (isFirst && url.includes("/transactions?") ? empty() : undefined));
+  // The first node never answers its second search, which must not outlive the call.
+  const signals: AbortSignal[] = [];
+  const client = connectTwice((url, isFirst, { signal }) => {
+    if (!isFirst || !url.includes("/transactions?")) return undefined;
+    return signals.push(signal) === 1 ? empty() : new Promise(() => undefined);
+  });
   expect(await client.submit(bytes)).toMatchObject({ receipt: { result } });
+  expect(signals[1].aborted).toBe(true);
 });
 
 test("A repeated request waits although one node has pruned its block, and the lookup at the other hangs", async () => {
@@ -239,14 +245,37 @@ test("A repeated request waits although one node has pruned its block, and the l
   expect(await refund(client.for(payments, { signer: ann }))).toMatchObject({ id, waiting });
 });
 
-test("A repetition gets its result from a node that returns in the second half of the time limit", async () => {
-  const pay = (app) => app.submit.pay({ to: "returns" }, { idempotencyKey: "returns", timeoutMs: 60_000 });
+test("A repetition gets its result from a node that answers only after half of the time limit", async () => {
+  const pay = (app) => app.submit.pay({ to: "returns" }, { idempotencyKey: "returns", timeoutMs: 600_000 });
   const first = await pay(connect());
-  let skippedMs = 0;
-  const away: Fetch = async (url, init) =>
-    url.endsWith(first.id) && skippedMs < 40_000 ? ((skippedMs += 10_000), answerError(502, "AWAY")) : fetch(url, init);
-  const client = new CairnClient(node.url, { platform: { fetch: away, now: () => Date.now() + skippedMs } });
+  const [halfTime, question] = [Promise.withResolvers(), Promise.withResolvers()];
+  const slow: Fetch = async (url, init) => {
+    if (url.includes("accountOfKey")) question.resolve();
+    if (url.endsWith(first.id)) await (halfTime.resolve(), question.promise);
+    return fetch(url, init);
+  };
+  const sleep = (ms: number, signal?: AbortSignal) =>
+    Math.round(ms / 100_000) === 3 ? halfTime.promise : delay(ms, undefined, { signal }).catch(() => undefined);
+  const client = new CairnClient(node.url, { platform: { fetch: slow, sleep } });
   expect(await pay(client.for(payments, { signer: ann }))).toEqual(first);
+});
+
+test("Many repetitions at once all get their results, although the node serves few searches at a time", async () => {
+  const refundAll = (app) =>
+    Promise.all(
+      Array.from({ length: 20 }, (_, i) => app.submit.refund({ to: `${i}` }, { idempotencyKey: `many ${i}` })),
+    );
+  const approver = connect(bob);
+  await Promise.all(
+    (await refundAll(connect())).map(({ waiting }) => approver.submit.approve({ request: waiting[0].request })),
+  );
+  const attempts = new Map<string, number>();
+  const busy: Fetch = async (url, init) => {
+    attempts.set(url, (attempts.get(url) ?? 0) + 1);
+    return url.includes("/transactions?") && attempts.get(url) < 3 ? answerError(503, "BUSY") : fetch(url, init);
+  };
+  const outcomes = await refundAll(connect(ann, busy));
+  expect(outcomes.map(({ result }) => result.status)).toEqual(Array(20).fill("executed"));
 });
 
 test("A transaction with two requests names the one that waits if no node has the block that has run the other", async () => {
