@@ -21,7 +21,7 @@ import {
   type PreparedTransaction,
   type Refusal,
 } from "../client/index.ts";
-import { isDoneWithoutResult, UNTOLD_TEXT } from "../client/submit/outcome.ts";
+import { describeDoneCall, isDoneWithoutResult, UNTOLD_TEXT } from "../client/submit/outcome.ts";
 import { markUnsent } from "../client/submit/transactionEncoding.ts";
 import { unwrapOrFail } from "../system/failure.ts";
 import { type Answer, INPUT_FAULTS, Problem, STATUS } from "./answers.ts";
@@ -95,8 +95,9 @@ export class CallSubmitter {
     const doubt = outcome instanceof ClientError ? outcome.message : outcome.warning;
     if (doubt?.includes(UNTOLD_TEXT)) throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", doubt);
     if (outcome instanceof ClientError || isDoneWithoutResult(outcome)) {
-      const { id, height } = outcome instanceof ClientError ? outcome.details : (outcome as Placed);
-      await this.#requireAllNodes(deadline);
+      const { id, height } = (outcome instanceof ClientError ? outcome.details : outcome) as Placed;
+      // The bare text means that the request has run, and that every node has said that it lacks the result.
+      if (doubt !== describeDoneCall({ id, height })) await this.#requireLostReceipt(id, deadline);
       return { status: STATUS.resultPruned, body: { status: "pruned", id, height } };
     }
     if (outcome.status === "irreversible") return this.#toAnswer(outcome, deadline);
@@ -139,12 +140,16 @@ export class CallSubmitter {
     return { status, body: { ...body, ...placed } };
   }
 
-  /** Throws "repeat it" while a node is away, because that one may have the result which the others lack. */
-  async #requireAllNodes(deadline: number): Promise<void> {
+  /** Throws "repeat it" unless every node says that it lacks a receipt. The client takes the word of those that answer. */
+  async #requireLostReceipt(id: string, deadline: number): Promise<void> {
     const how = { timeoutMs: Math.max(1, deadline - Date.now()) };
-    await Promise.all(this.#chain.nodes.map((node) => node.status(how))).catch(({ message }: ClientError) => {
-      throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `a node that may have the result is away: ${message}`);
-    });
+    const lacksIt = (node: CairnClient): Promise<boolean> =>
+      node.transaction(id, how).then(
+        (state) => !("receipt" in state),
+        ({ details }: ClientError) => details.nodeCode === "BLOCKS_GONE",
+      );
+    if ((await Promise.all(this.#chain.nodes.map(lacksIt))).includes(false))
+      throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `a node that may have the result of ${id} has not given it`);
   }
 
   /**

@@ -57,7 +57,7 @@ test("A call that is done, but whose result no node has, is not to be repeated",
   const place = { id: "a".repeat(64), height: 7 };
   const submit = vi
     .spyOn(CairnClient.prototype, "submit")
-    .mockRejectedValueOnce(new ClientError("ALREADY_DONE", describeDoneCall(place), place))
+    .mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", place))
     .mockResolvedValueOnce({ status: "irreversible", ...place, index: 0, warning: describeDoneCall(place) });
   onTestFinished(() => submit.mockRestore());
   for (const key of ["of another transaction", "of its own transaction"])
@@ -68,14 +68,15 @@ test("A call that is done, but whose result no node has, is not to be repeated",
     });
 });
 
-test("A call is not called pruned while a node is away that may have its result", async () => {
+test.each(["is away", "has returned"])("A call is not called pruned if the node with its receipt %s", async (how) => {
   const { ask } = await start();
-  const place = { id: "a".repeat(64), height: 7 };
+  const { id, height } = await app.submit.pay({ to: how, cents: 1 });
   const submit = vi.spyOn(CairnClient.prototype, "submit");
-  submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", describeDoneCall(place), place));
-  const status = vi.spyOn(CairnClient.prototype, "status").mockRejectedValue(new ClientError("UNREACHABLE", "away"));
-  onTestFinished(() => [submit, status].forEach((spy) => spy.mockRestore()));
-  expect(await ask("ann", "/calls/pay", { to: "away", cents: 1 }, "away")).toMatchObject({
+  submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", { id, height }));
+  const lookUp = vi.spyOn(CairnClient.prototype, "transaction");
+  if (how === "is away") lookUp.mockRejectedValue(new ClientError("UNREACHABLE", "away"));
+  onTestFinished(() => [submit, lookUp].forEach((spy) => spy.mockRestore()));
+  expect(await ask("ann", "/calls/pay", { to: how, cents: 1 }, how)).toMatchObject({
     http: 503,
     detail: expect.stringContaining("may have the result"),
   });

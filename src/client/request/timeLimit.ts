@@ -1,5 +1,6 @@
 /** Aborts a request on timeout or on the caller's signal, even if `fetch` ignores abort signals. */
 import type { Platform } from "./platform.ts";
+import type { Patience } from "./retryUntil.ts";
 
 /** Reason with which finished work is aborted. Without a reason, each abort would make an error with a stack trace. */
 const FINISHED_REASON = new DOMException("the work has ended", "AbortError");
@@ -47,6 +48,16 @@ export class TimeLimit {
     this.#caller?.removeEventListener("abort", this.#abort);
     this.#ended.abort(FINISHED_REASON);
   }
+}
+
+/** Awaits `work`, and resolves with undefined at the deadline, or as soon as the signal aborts. */
+export function untilDeadline<T>(
+  work: Promise<T>,
+  { deadline, signal }: Patience,
+  platform: Platform,
+): Promise<T | undefined> {
+  const limit = Number.isFinite(deadline) ? new TimeLimit(deadline - platform.now(), signal, platform) : undefined;
+  return untilAborted(work, limit?.signal ?? signal).finally(() => limit?.end());
 }
 
 /** Awaits `work`, and resolves with undefined as soon as the signal aborts. */

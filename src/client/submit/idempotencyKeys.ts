@@ -19,7 +19,7 @@ import type { QueryBatcher } from "../query/queryBatcher.ts";
 import type { ReadOptions, WithDeadline } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
-import { TimeLimit, untilAborted } from "../request/timeLimit.ts";
+import { untilDeadline } from "../request/timeLimit.ts";
 import type { QueryOptions } from "../typedApplication.ts";
 import { readKeyedOperations } from "./keyedOperations.ts";
 import {
@@ -170,9 +170,11 @@ export class IdempotencyKeys {
     const { platform } = this.#caller;
     const lookup = this.#lookUpFirst(id, patience);
     // A frozen node can hold the lookup until the deadline, so the question about requests begins at half time.
-    const half = new TimeLimit((patience.deadline - platform.now()) / 2, patience.signal, platform);
-    const early = await untilAborted(lookup, half.signal);
-    half.end();
+    const early = await untilDeadline(
+      lookup,
+      { ...patience, deadline: (platform.now() + patience.deadline) / 2 },
+      platform,
+    );
     let warning = `${describeDoneCall({ id, height })}. If it needed approvals, the operation may not have run`;
     const waiting = hasReceipt(early)
       ? []

@@ -1,6 +1,7 @@
 /**
  * Asks the nodes about the approval requests of a transaction whose outcome the client has already. An answer can only
- * improve that outcome, so a question waits for a node that catches up, but not for one that is absent.
+ * improve that outcome, so a question waits for a node that catches up, but not for one that is absent. Only the result
+ * of a request that is known to have run is awaited until the call's deadline.
  */
 import { isObject } from "../../../base/jsonGuards.ts";
 import { fetchEndingTransaction } from "../approvalRequestHistory.ts";
@@ -14,14 +15,16 @@ import {
   WITHOUT_INITIAL_STATE,
 } from "../request/failoverReads.ts";
 import { HttpCaller } from "../request/httpRequest.ts";
-import type { PooledNode } from "../request/nodePool.ts";
 import type { Platform } from "../request/platform.ts";
 import { type Patience, retryUntil } from "../request/retryUntil.ts";
-import { TimeLimit } from "../request/timeLimit.ts";
+import { untilDeadline } from "../request/timeLimit.ts";
 import { type Placed, UNTOLD_TEXT, type Warned } from "./outcome.ts";
 import { type RequestReader, updateRequests } from "./repeatedRequests.ts";
 
 const UNCONFIRMED_TEXT = `if this call was also sent earlier, its requests may have ended; ${UNTOLD_TEXT}`;
+
+/** Number of searches that run at once. A node reserves memory for each, and refuses more than a few dozen. */
+const PARALLEL_SEARCHES = 8;
 
 const NO_SUCH_QUERY: ReadonlySet<string | undefined> = new Set([
   "UNKNOWN_QUERY",
@@ -33,7 +36,10 @@ const NO_SUCH_QUERY: ReadonlySet<string | undefined> = new Set([
 export class RequestQuestions {
   readonly #caller: HttpCaller;
   /** The open questions have their own pool, so that a proxy which refuses them holds up no submission. */
-  #pool: { readonly caller: HttpCaller; readonly batcher: QueryBatcher; open: number } | undefined;
+  #pool: readonly [HttpCaller, QueryBatcher] | undefined;
+  #open = 0;
+  /** The latest searches, oldest first. A new one waits for the oldest. */
+  readonly #searches: Promise<unknown>[] = [];
 
   constructor(caller: HttpCaller) {
     this.#caller = caller;
@@ -50,13 +56,34 @@ export class RequestQuestions {
   /** Throws ClientError if no node answers. */
   async ask<T>(question: (reader: RequestReader) => Promise<T>, patience: Patience): Promise<T> {
     const { nodes, platform } = this.#caller;
-    const caller = this.#pool?.caller ?? new HttpCaller(nodes.copy(), platform);
-    const pool = (this.#pool ??= { caller, batcher: new QueryBatcher(caller), open: 0 });
-    pool.open++;
+    const fresh = new HttpCaller(nodes.copy(), platform, () => undefined);
+    const [caller, batcher] = (this.#pool ??= [fresh, new QueryBatcher(fresh)]);
+    const findEnding: RequestReader["findEnding"] = (request, endHeight) => {
+      const previous = this.#searches.length < PARALLEL_SEARCHES ? undefined : this.#searches.shift();
+      const search = untilDeadline(Promise.resolve(previous), patience, platform).then(() =>
+        retryUntil(patience, platform, () => searchEachNode(request, endHeight, caller, patience)),
+      );
+      this.#searches.push(search.catch(() => undefined));
+      return search;
+    };
+    const query: RequestReader["query"] = (name, input) =>
+      sendQuery(
+        { name, input: JSON.stringify(input) },
+        { ...shorten(patience, platform), linearizable: true, batcher },
+        caller,
+      ).then(
+        ({ result }) => result,
+        // An application without version 2 of accounts lacks the query, or has another of that name.
+        (error: ClientError) =>
+          error.details.applicationCode !== undefined || NO_SUCH_QUERY.has(error.details.nodeCode)
+            ? undefined
+            : Promise.reject(error),
+      );
+    this.#open++;
     try {
-      return await question(createRequestReader(patience, caller, pool.batcher));
+      return await question({ findEnding, query });
     } finally {
-      if (--pool.open === 0) this.#pool = undefined;
+      if (--this.#open === 0) this.#pool = undefined;
     }
   }
 }
@@ -66,43 +93,28 @@ export function shorten({ deadline, signal }: Patience, platform: Platform): Pat
   return { deadline: Math.min(deadline, platform.now() + CATCH_UP_TIMEOUT_MS), signal };
 }
 
-function createRequestReader(patience: Patience, caller: HttpCaller, batcher: QueryBatcher): RequestReader {
+/** Finds the transaction that has ended a request; undefined only if every node has said that it lacks that. */
+async function searchEachNode(
+  request: string,
+  endHeight: unknown,
+  caller: HttpCaller,
+  patience: Patience,
+): ReturnType<RequestReader["findEnding"]> {
   const { nodes, platform } = caller;
-  const how = { ...patience, onStale: () => undefined };
-  // Once a request is known to have run, its result is worth waiting for, and a node serves few searches at a time.
   const readFrom =
     (asked: HttpCaller, more = {}) =>
     (path: string) =>
-      retryUntil({ ...how, ...more }, platform, () =>
-        readWithFailover(path, { ...how, ...more }, asked, createResponseParser(isObject)),
-      );
-  return {
-    findEnding: async (request, endHeight) => {
-      const genesis = await readFrom(caller, { accept: WITHOUT_INITIAL_STATE })("/v1/genesis");
-      const found = await fetchEndingTransaction(request, endHeight, genesis, readFrom(caller));
-      if (found !== undefined) return found;
-      // A node that has pruned the block answers with an empty page, so every node is asked.
-      const limit = new TimeLimit(CATCH_UP_TIMEOUT_MS, patience.signal, platform);
-      const searchAt = async (node: PooledNode) => {
-        const get = readFrom(new HttpCaller(nodes.copy([node]), platform), { signal: limit.signal });
-        return (await fetchEndingTransaction(request, endHeight, genesis, get)) ?? Promise.reject(new Error());
-      };
-      const other = await Promise.any(nodes.all.map(searchAt)).catch(() => undefined);
-      limit.end();
-      return other;
-    },
-    query: (name, input) =>
-      sendQuery(
-        { name, input: JSON.stringify(input) },
-        { ...how, ...shorten(patience, platform), linearizable: true, batcher },
-        caller,
-      ).then(
-        ({ result }) => result,
-        // An application without version 2 of accounts lacks the query, or has another of that name.
-        (error: ClientError) =>
-          error.details.applicationCode !== undefined || NO_SUCH_QUERY.has(error.details.nodeCode)
-            ? undefined
-            : Promise.reject(error),
-      ),
-  };
+      readWithFailover(path, { ...patience, ...more }, asked, createResponseParser(isObject));
+  const genesis = await readFrom(caller, { accept: WITHOUT_INITIAL_STATE })("/v1/genesis");
+  let found = await fetchEndingTransaction(request, endHeight, genesis, readFrom(caller));
+  let failure: ClientError | undefined;
+  // A node that has pruned the block answers with an empty page, which speaks for no other node.
+  for (const node of nodes.all) {
+    const get = readFrom(new HttpCaller(nodes.copy([node]), platform, caller.onStale), shorten(patience, platform));
+    found ??= await fetchEndingTransaction(request, endHeight, genesis, get).catch(
+      (error: ClientError) => void (failure = error),
+    );
+  }
+  if (found === undefined && failure) throw failure;
+  return found;
 }

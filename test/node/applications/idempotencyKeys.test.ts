@@ -224,14 +224,13 @@ test("A repeated request gets its result from another node if the first one has 
   const { waiting } = await node.client.submit(bytes);
   const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
   const empty = async () => Response.json({ transactions: [], looked: null, next: null });
-  // The first node never answers its second search, which must not outlive the call.
-  const signals: AbortSignal[] = [];
-  const client = connectTwice((url, isFirst, { signal }) => {
-    if (!isFirst || !url.includes("/transactions?")) return undefined;
-    return signals.push(signal) === 1 ? empty() : new Promise(() => undefined);
-  });
+  const client = connectTwice((url, isFirst) => (isFirst && url.includes("/transactions?") ? empty() : undefined));
   expect(await client.submit(bytes)).toMatchObject({ receipt: { result } });
-  expect(signals[1].aborted).toBe(true);
+  const refusing = connectTwice((url, isFirst) => {
+    if (!url.includes("/transactions?")) return undefined;
+    return isFirst ? empty() : Promise.resolve(answerError(403, "FORBIDDEN"));
+  });
+  expect(await refusing.submit(bytes)).toMatchObject({ warning: expect.stringContaining("no node has told") });
 });
 
 test("A repeated request waits although one node has pruned its block, and the lookup at the other hangs", async () => {
@@ -270,12 +269,18 @@ test("Many repetitions at once all get their results, although the node serves f
     (await refundAll(connect())).map(({ waiting }) => approver.submit.approve({ request: waiting[0].request })),
   );
   const attempts = new Map<string, number>();
+  let [searches, mostSearches] = [0, 0];
   const busy: Fetch = async (url, init) => {
+    if (!url.includes("/transactions?")) return fetch(url, init);
     attempts.set(url, (attempts.get(url) ?? 0) + 1);
-    return url.includes("/transactions?") && attempts.get(url) < 3 ? answerError(503, "BUSY") : fetch(url, init);
+    mostSearches = Math.max(mostSearches, ++searches);
+    await delay(50);
+    searches--;
+    return attempts.get(url) < 3 ? answerError(503, "BUSY") : fetch(url, init);
   };
   const outcomes = await refundAll(connect(ann, busy));
   expect(outcomes.map(({ result }) => result.status)).toEqual(Array(20).fill("executed"));
+  expect(mostSearches).toBeLessThanOrEqual(8);
 });
 
 test("A transaction with two requests names the one that waits if no node has the block that has run the other", async () => {
