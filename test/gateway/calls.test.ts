@@ -55,6 +55,7 @@ test("After a final refusal, the copy that an earlier request has left behind ca
 test("A call that is done, but whose result no node has, is not to be repeated", async () => {
   const { ask } = await start();
   const place = { id: "a".repeat(64), height: 7 };
+  await app.submit.pay({ to: "gone", cents: 1 }, { idempotencyKey: "of another transaction" });
   const submit = vi
     .spyOn(CairnClient.prototype, "submit")
     .mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", place))
@@ -68,15 +69,26 @@ test("A call that is done, but whose result no node has, is not to be repeated",
     });
 });
 
-test.each(["is away", "has returned"])("A call is not called pruned if the node with its receipt %s", async (how) => {
+const unknown = (nodeDetails?: object) =>
+  new ClientError("REFUSED", "no", { nodeCode: "TRANSACTION_NOT_FOUND", nodeDetails });
+
+test.each([
+  ["is away", new ClientError("UNREACHABLE", "away")],
+  ["has returned", undefined],
+  ["is behind", unknown()],
+  ["builds its index", unknown({ backfilling: true })],
+])("A call is not called pruned if the node with its receipt %s", async (how, error) => {
   const { ask } = await start();
-  const { id, height } = await app.submit.pay({ to: how, cents: 1 });
+  const input = { to: how, cents: 1 };
+  const { id, height } = await app.submit.pay(input, how === "is behind" ? {} : { idempotencyKey: how });
   const submit = vi.spyOn(CairnClient.prototype, "submit");
   submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", { id, height }));
-  const lookUp = vi.spyOn(CairnClient.prototype, "transaction");
-  if (how === "is away") lookUp.mockRejectedValue(new ClientError("UNREACHABLE", "away"));
-  onTestFinished(() => [submit, lookUp].forEach((spy) => spy.mockRestore()));
-  expect(await ask("ann", "/calls/pay", { to: how, cents: 1 }, how)).toMatchObject({
+  const get = vi.spyOn(CairnClient.prototype, "get");
+  get.mockImplementation(async (path) =>
+    error && path.endsWith(id) ? Promise.reject(error) : (await fetch(node.url + path)).json(),
+  );
+  onTestFinished(() => [submit, get].forEach((spy) => spy.mockRestore()));
+  expect(await ask("ann", "/calls/pay", input, how)).toMatchObject({
     http: 503,
     detail: expect.stringContaining("may have the result"),
   });

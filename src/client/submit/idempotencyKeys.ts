@@ -39,7 +39,7 @@ import type { Draft } from "./unsentTransaction.ts";
 
 /** Pause between two looks at a first transaction that is not irreversible yet, ms. */
 const POLL_MS = 200;
-const KEYLESS_TEXT = "No node can tell while the code in force has no idempotency keys";
+const KEYLESS_TEXT = "No node can tell while the code has no idempotency keys";
 
 /** An idempotency key with the public key of its signer. */
 export interface OwnedKey {

@@ -58,14 +58,16 @@ export class RequestQuestions {
     const { nodes, platform } = this.#caller;
     const fresh = new HttpCaller(nodes.copy(), platform, () => undefined);
     const [caller, batcher] = (this.#pool ??= [fresh, new QueryBatcher(fresh)]);
-    const findEnding: RequestReader["findEnding"] = (request, endHeight) => {
-      const previous = this.#searches.length < PARALLEL_SEARCHES ? undefined : this.#searches.shift();
-      const search = untilDeadline(Promise.resolve(previous), patience, platform).then(() =>
-        retryUntil(patience, platform, () => searchEachNode(request, endHeight, caller, patience)),
-      );
-      this.#searches.push(search.catch(() => undefined));
-      return search;
-    };
+    // Each attempt queues anew, so that a search which waits for an absent node holds up no other.
+    const findEnding: RequestReader["findEnding"] = (request, endHeight) =>
+      retryUntil(patience, platform, () => {
+        const previous = this.#searches.length < PARALLEL_SEARCHES ? undefined : this.#searches.shift();
+        const search = untilDeadline(Promise.resolve(previous), patience, platform).then(() =>
+          searchEachNode(request, endHeight, caller, patience),
+        );
+        this.#searches.push(search.catch(() => undefined));
+        return search;
+      });
     const query: RequestReader["query"] = (name, input) =>
       sendQuery(
         { name, input: JSON.stringify(input) },
@@ -108,8 +110,9 @@ async function searchEachNode(
   const genesis = await readFrom(caller, { accept: WITHOUT_INITIAL_STATE })("/v1/genesis");
   let found = await fetchEndingTransaction(request, endHeight, genesis, readFrom(caller));
   let failure: ClientError | undefined;
-  // A node that has pruned the block answers with an empty page, which speaks for no other node.
-  for (const node of nodes.all) {
+  // A node that has pruned the block answers with an empty page, which speaks for no other node. In a copy of the pool,
+  // the nodes that have failed come last.
+  for (const node of nodes.copy().all) {
     const get = readFrom(new HttpCaller(nodes.copy([node]), platform, caller.onStale), shorten(patience, platform));
     found ??= await fetchEndingTransaction(request, endHeight, genesis, get).catch(
       (error: ClientError) => void (failure = error),
