@@ -8,7 +8,7 @@ import { isObject } from "../../base/jsonGuards.ts";
 import { NONCE_BYTES } from "../../chain/constants.ts";
 import { readWaitingRequests } from "../application/approvalRequestSteps.ts";
 import { NOT_ADMITTED } from "../application/failureCode.ts";
-import { CONFLICTING_CALL, IDEMPOTENCY_KEY } from "../application/idempotency/keyedCalls.ts";
+import { CONFLICTING_CALL } from "../application/idempotency/keyedCalls.ts";
 import { stringifySorted } from "../application/json.ts";
 import { parseStrictJson } from "../application/parseJson.ts";
 import {
@@ -21,13 +21,13 @@ import {
   type PreparedTransaction,
   type Refusal,
 } from "../client/index.ts";
-import type { OwnedKey } from "../client/submit/idempotencyKeys.ts";
-import { describeDoneCall, isDoneWithoutResult, UNTOLD_TEXT } from "../client/submit/outcome.ts";
+import { isDoneWithoutResult, UNTOLD_TEXT } from "../client/submit/outcome.ts";
 import { markUnsent } from "../client/submit/transactionEncoding.ts";
 import { unwrapOrFail } from "../system/failure.ts";
 import { type Answer, INPUT_FAULTS, Problem, STATUS } from "./answers.ts";
 import type { Caller } from "./callers.ts";
 import { type GatewayChain, TIME_LIMIT_MS } from "./chain.ts";
+import { findReceipt } from "./receipts.ts";
 import { describeRequestNow } from "./requests.ts";
 
 /** Length of a period, ms, unless the chain allows only shorter lifetimes. */
@@ -97,9 +97,8 @@ export class CallSubmitter {
     if (doubt?.includes(UNTOLD_TEXT)) throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", doubt);
     if (outcome instanceof ClientError || isDoneWithoutResult(outcome)) {
       const { id, height } = (outcome instanceof ClientError ? outcome.details : outcome) as Placed;
-      // The bare text means that the request has run, and that every node has said that it lacks the result.
-      if (doubt !== describeDoneCall({ id, height }))
-        await this.#requireLostReceipt(id, { author: caller.signer.publicKey, key }, deadline);
+      const found = await findReceipt(this.#chain, id, { author: caller.signer.publicKey, key }, deadline);
+      if (found !== undefined) return this.#toAnswer(found, deadline);
       return { status: STATUS.resultPruned, body: { status: "pruned", id, height } };
     }
     if (outcome.status === "irreversible") return this.#toAnswer(outcome, deadline);
@@ -140,25 +139,6 @@ export class CallSubmitter {
     }
     const { status, body } = await describeRequestNow(this.#chain, waiting, deadline);
     return { status, body: { ...body, ...placed } };
-  }
-
-  /** Throws "repeat it" unless every node says that it lacks a receipt. The client takes the word of those that answer. */
-  async #requireLostReceipt(id: string, owned: OwnedKey, deadline: number): Promise<void> {
-    const withLimit = () => ({ timeoutMs: Math.max(1, deadline - Date.now()) });
-    const useOfKey = `/v1/query/${IDEMPOTENCY_KEY}?input=${encodeURIComponent(JSON.stringify(owned))}`;
-    const lacksIt = async (node: CairnClient): Promise<boolean> => {
-      try {
-        // A node that does not know the key yet is behind, and may still get the block.
-        const { result } = (await node.get(useOfKey, withLimit())) as { readonly result: unknown };
-        return isObject(result) && !("receipt" in Object(await node.get(`/v1/transactions/${id}`, withLimit())));
-      } catch (error) {
-        const { nodeCode, nodeDetails } = (error as ClientError).details;
-        const isIndexing = isObject(nodeDetails) && nodeDetails["backfilling"] === true;
-        return nodeCode === "BLOCKS_GONE" || (nodeCode === "TRANSACTION_NOT_FOUND" && !isIndexing);
-      }
-    };
-    if ((await Promise.all(this.#chain.nodes.map(lacksIt))).includes(false))
-      throw new Problem(STATUS.repeat, "OUTCOME_UNKNOWN", `a node that may have the result of ${id} has not given it`);
   }
 
   /**

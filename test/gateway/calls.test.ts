@@ -55,13 +55,14 @@ test("After a final refusal, the copy that an earlier request has left behind ca
 test("A call that is done, but whose result no node has, is not to be repeated", async () => {
   const { ask } = await start();
   const place = { id: "a".repeat(64), height: 7 };
-  await app.submit.pay({ to: "gone", cents: 1 }, { idempotencyKey: "of another transaction" });
+  const keys = ["of another transaction", "of its own transaction"];
+  for (const idempotencyKey of keys) await app.submit.pay({ to: "gone", cents: 1 }, { idempotencyKey });
   const submit = vi
     .spyOn(CairnClient.prototype, "submit")
     .mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", place))
     .mockResolvedValueOnce({ status: "irreversible", ...place, index: 0, warning: describeDoneCall(place) });
   onTestFinished(() => submit.mockRestore());
-  for (const key of ["of another transaction", "of its own transaction"])
+  for (const key of keys)
     expect(await ask("ann", "/calls/pay", { to: "gone", cents: 1 }, key)).toEqual({
       http: 208,
       status: "pruned",
@@ -69,14 +70,13 @@ test("A call that is done, but whose result no node has, is not to be repeated",
     });
 });
 
-const unknown = (nodeDetails?: object) =>
-  new ClientError("REFUSED", "no", { nodeCode: "TRANSACTION_NOT_FOUND", nodeDetails });
+const refusal = (nodeCode: string, nodeDetails?: object) => new ClientError("REFUSED", "no", { nodeCode, nodeDetails });
 
 test.each([
   ["is away", new ClientError("UNREACHABLE", "away")],
-  ["has returned", undefined],
-  ["is behind", unknown()],
-  ["builds its index", unknown({ backfilling: true })],
+  ["is behind", refusal("TRANSACTION_NOT_FOUND")],
+  ["builds its index", refusal("TRANSACTION_NOT_FOUND", { backfilling: true })],
+  ["copies its history", refusal("BLOCKS_GONE", { backfilling: true })],
 ])("A call is not called pruned if the node with its receipt %s", async (how, error) => {
   const { ask } = await start();
   const input = { to: how, cents: 1 };
@@ -85,13 +85,24 @@ test.each([
   submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", { id, height }));
   const get = vi.spyOn(CairnClient.prototype, "get");
   get.mockImplementation(async (path) =>
-    error && path.endsWith(id) ? Promise.reject(error) : (await fetch(node.url + path)).json(),
+    path.endsWith(id) ? Promise.reject(error) : (await fetch(node.url + path)).json(),
   );
   onTestFinished(() => [submit, get].forEach((spy) => spy.mockRestore()));
   expect(await ask("ann", "/calls/pay", input, how)).toMatchObject({
     http: 503,
     detail: expect.stringContaining("may have the result"),
   });
+});
+
+test("A call that the client calls done without a result is judged by the receipt that a node has", async () => {
+  const { ask } = await start();
+  const input = { to: "returned", cents: 1 };
+  const { id, height, waiting } = await app.submit.grant(input, { idempotencyKey: "returned" });
+  await app.submit.withdrawApproval({ request: waiting[0].request });
+  const submit = vi.spyOn(CairnClient.prototype, "submit");
+  submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", { id, height }));
+  onTestFinished(() => submit.mockRestore());
+  expect(await ask("ann", "/calls/grant", input, "returned")).toMatchObject({ http: 400, code: "REQUEST_WITHDRAWN" });
 });
 
 test("A call that waits, and whose receipt no node has, is warned that the request may be another call's", async () => {
