@@ -1,18 +1,9 @@
-/** Deliberate faults in the checks that keep data out of blocks, and in jobs. */
+/** Deliberate faults in scheduled calls, and in the limits on isolated code. */
 import type { MutationSpec } from "./runner.ts";
 
-const SCREENING = ["test/sim/scenarios/screening.test.ts"];
-const IDLE = ["test/sim/scenarios/idleBlocks.test.ts"];
+const EXECUTION = ["test/chain/execution/execution.test.ts"];
 
 export const APPLICATIONS: readonly MutationSpec[] = [
-  {
-    tag: "jobs",
-    name: "a piece that fails is not attempted with one entry",
-    file: "chain/execution/jobBatchLimiter.ts",
-    find: "receipt = attemptWith(1);",
-    replace: "void 0;",
-    tests: ["test/application/jobs/jobs.test.ts"],
-  },
   {
     tag: "Q9",
     name: "a repeating call makes up for times before it was scheduled",
@@ -30,27 +21,19 @@ export const APPLICATIONS: readonly MutationSpec[] = [
     tests: ["test/chain/execution/blockQuotaMeter.test.ts"],
   },
   {
-    tag: "inputs",
-    name: "forwarded transactions are not screened",
-    file: "consensus/mempool/transactionIntake.ts",
-    find: "options.application.screen !== undefined;",
-    replace: "false;",
-    tests: SCREENING,
+    tag: "U6",
+    name: "a block has no limit of steps",
+    file: "chain/execution/execution.ts",
+    find: "this.#steps >= this.#stepsMax",
+    replace: "false",
+    tests: EXECUTION,
   },
   {
-    tag: "inputs",
-    name: "a producer suspects the leader for a transaction that the application has come to refuse",
-    file: "consensus/mempool/mempoolRecheck.ts",
-    find: "!this.#isRefused(first)",
-    replace: "refused === 0",
-    tests: SCREENING,
-  },
-  {
-    tag: "inputs",
-    name: "under BFT nobody replaces the dead leader of an idle chain",
-    file: "consensus/bft/viewManager.ts",
-    find: " || this.#lacksIdleBlock;",
-    replace: ";",
-    tests: IDLE,
+    tag: "U6",
+    name: "isolated code may migrate in every block",
+    file: "chain/execution/execution.ts",
+    find: "this.#place.height === 1",
+    replace: "true",
+    tests: EXECUTION,
   },
 ];

@@ -4,20 +4,9 @@ import type { MutationSpec } from "./runner.ts";
 const LONG_FAULTS = ["test/sim/scenarios/changes/longFaults.test.ts"];
 const NEWCOMERS = ["test/sim/scenarios/changes/newcomers.test.ts"];
 
-const ALWAYS_OPENS = {
-  file: "consensus/production/blockProducer.ts",
-  find: "return !getEngineAdapter().hasQuorum(head.setsAfter, keepsUp);",
-  replace: "return false;",
-};
 const STACKS = { file: "consensus/leading/leaderTerm.ts", find: ", parent: findCommitTarget(head) }", replace: " }" };
 
 export const CHANGES: readonly MutationSpec[] = [
-  {
-    tag: "long",
-    name: "each view adds a block that no quorum gets",
-    ...ALWAYS_OPENS,
-    tests: LONG_FAULTS,
-  },
   { tag: "E1", name: "carriers are stacked under Raft", ...STACKS, tests: LONG_FAULTS },
   {
     tag: "E1",

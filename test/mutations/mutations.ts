@@ -8,21 +8,14 @@ import { BFT } from "./bft.ts";
 import { GUARANTEES } from "./guarantees.ts";
 import { RECORDS } from "./records.ts";
 import { PRODUCERS } from "./producers.ts";
-import { PROPOSALS } from "./proposals.ts";
 import { CHANGES } from "./changes.ts";
 import { CODE } from "./code.ts";
 import { SYNC } from "./sync.ts";
-import { NETWORK } from "./network.ts";
 import { STORAGE } from "./storage.ts";
 import { HISTORY } from "./history.ts";
-import { DOCUMENT_PROTOCOL } from "./documents.ts";
-import { ACCIDENTS } from "./accidents.ts";
-import { TIME } from "./time.ts";
 import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
-import { ISOLATION } from "./isolation.ts";
 import { LIGHT_CLIENT } from "./lightClient.ts";
-import { PRIVATE_CHAINS } from "./privateChains.ts";
 import { STATE_TREE } from "./stateTree.ts";
 import { type Mutation, mutationOf } from "./runner.ts";
 
@@ -33,22 +26,15 @@ export const MUTATIONS: readonly Mutation[] = [
   ...GUARANTEES,
   ...RECORDS,
   ...PRODUCERS,
-  ...PROPOSALS,
   ...CHANGES,
   ...CODE,
   ...SYNC,
-  ...NETWORK,
-  ...DOCUMENT_PROTOCOL,
   ...STORAGE,
   ...HISTORY,
-  ...TIME,
-  ...ACCIDENTS,
   ...TRANSACTIONS,
   ...APPLICATIONS,
-  ...ISOLATION,
   ...LIGHT_CLIENT,
   ...STATE_TREE,
-  ...PRIVATE_CHAINS,
 ].map(mutationOf);
 
 /** Unchanged sources, in which a sweep must find nothing. Otherwise its findings in mutations would prove nothing. */

@@ -9,23 +9,18 @@ import { occurrences } from "../mutations/runner.ts";
 import { shareOf } from "../mutations/share.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
-/** The tag of a rule in docs/design/protocol.md. Other tags name an area of the code. */
-const RULE_TAG = /^[A-Z]\d+$/;
-
 function rootFile(path: string): string {
   return fileURLToPath(new URL(`../../${path}`, import.meta.url));
 }
 
 describe("mutations", () => {
-  it("Each rule has a mutation, and each mutation has its own name", () => {
+  it("Each mutation has the tag of a rule in protocol.md, and each rule has a mutation", () => {
     const rules = readFileSync(rootFile("docs/design/protocol.md"), "utf8").match(/(?<=\[)[A-Z]\d+(?=\])/g);
-    expect(new Set(MUTATIONS.map(({ tag }) => tag).filter((tag) => RULE_TAG.test(tag)))).toEqual(new Set(rules));
-    expect(new Set(MUTATIONS.map(({ check, name }) => `${check} ${name}`)).size).toBe(MUTATIONS.length);
+    expect(new Set(MUTATIONS.map(({ tag }) => tag))).toEqual(new Set(rules));
   });
 
-  it("A mutation edits src only for a rule of the protocols", () => {
-    const inShell = MUTATIONS.filter(({ edits }) => edits.some(({ file }) => file.startsWith("src/")));
-    expect(inShell.filter(({ tag }) => !RULE_TAG.test(tag)).map(({ name }) => name)).toEqual([]);
+  it("Each mutation has its own name", () => {
+    expect(new Set(MUTATIONS.map(({ check, name }) => `${check} ${name}`)).size).toBe(MUTATIONS.length);
   });
 
   it("The tests that must find a mutation exist", () => {
