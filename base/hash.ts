@@ -12,10 +12,9 @@ export const HASH_BYTES = 32;
  * The one-shot `hash` costs about half of a hash object for short inputs. A string instead of a Buffer halves it again
  * (0.26 against 0.60 us for 65 bytes, Node 24) and leaves no external memory to the garbage collector.
  */
-export const sha256Binary: (bytes: Uint8Array) => string =
-  typeof hash === "function"
-    ? (bytes) => hash("sha256", bytes, "binary")
-    : (bytes) => createHash("sha256").update(bytes).digest("binary");
+export function sha256Binary(bytes: Uint8Array): string {
+  return hash("sha256", bytes, "binary");
+}
 
 /** Returns the SHA-256 of one buffer as a plain `Uint8Array`, because `slice` on a Buffer would not copy. */
 export function sha256(bytes: Uint8Array): Uint8Array {
@@ -32,10 +31,9 @@ export function sha256Into(bytes: Uint8Array, out: Uint8Array, at: number): void
 }
 
 /** SHA-256 of one buffer as lower-case hex. */
-export const sha256Hex: (bytes: Uint8Array) => string =
-  typeof hash === "function"
-    ? (bytes) => hash("sha256", bytes, "hex")
-    : (bytes) => createHash("sha256").update(bytes).digest("hex");
+export function sha256Hex(bytes: Uint8Array): string {
+  return hash("sha256", bytes, "hex");
+}
 
 /** SHA-256 of several buffers in order, without joining them first. */
 export function sha256Parts(parts: Iterable<Uint8Array>): Uint8Array {

@@ -4,6 +4,7 @@
 //
 // `npm ci` runs it, and so does each npm script that needs the build. It says nothing when nothing has changed.
 
+import "../bin/checkNodeRelease.js";
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -28,7 +28,7 @@ function removeLinkToClone() {
   mkdirSync(place);
 }
 
-/** Runs `npm ci`, which runs this script again, under the Node.js that it has installed. */
+/** Runs `npm ci`, which runs this script again. */
 function installTools() {
   const { status, error } = spawnSync(
     process.execPath,

@@ -21,7 +21,7 @@ import { computePortExposure } from "../node/health/portExposure.ts";
 import { listAccessProblems, describeHistoryGap, toHaltProblem } from "../node/health/health.ts";
 import { acquireLock, findLockHolder } from "../storage/lock.ts";
 import { StorageError } from "../storage/types.ts";
-import { checkClock, checkDisk, checkNodeJsVersion, checkOpenFilesLimit } from "./machineChecks.ts";
+import { checkClock, checkDisk, checkOpenFilesLimit } from "./machineChecks.ts";
 import { resolveApplication } from "../../chain/execution/codeSelection.ts";
 import { type ProducerSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
@@ -33,7 +33,7 @@ export async function* diagnoseNode(
   sources: ConfigSources = {},
   passphraseOf: PassphraseSource = readUserPassphrase,
 ): AsyncGenerator<Finding> {
-  yield checkNodeJsVersion(process.versions.node);
+  yield { check: "node", severity: "ok", message: `Node.js ${process.versions.node}` };
   const read = readConfigAndGenesis(dir, sources);
   if (!read.ok) return yield* checkUnreadableDirectory(dir, read.error.messages);
   const readKey = readNodeKeyForDiagnosis(dir, passphraseOf);

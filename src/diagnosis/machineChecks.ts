@@ -1,4 +1,4 @@
-/** Checks the machine of a node: Node.js, the limit of open files, the clock and the disk. */
+/** Checks the machine of a node: the limit of open files, the clock and the disk. */
 import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { open, statfs } from "node:fs/promises";
@@ -17,14 +17,6 @@ const TEST_WRITE_COUNT = 20;
 const WRITE_BYTES = 4096;
 /** Process names of time synchronization daemons, truncated to 15 characters as in /proc. */
 const TIME_SERVICES = new Set(["chronyd", "ntpd", "ntpd-rs", "openntpd", "systemd-timesyn", "timemaster", "phc2sys"]);
-
-export function checkNodeJsVersion(version: string): Finding {
-  const message = `Node.js ${version}`;
-  // Warn about odd-numbered Node.js releases, which are supported for only half a year.
-  if (Number.parseInt(version) % 2 === 0) return { check: "node", severity: "ok", message };
-  const action = "Use Node.js 26: odd-numbered releases soon stop getting security fixes.";
-  return { check: "node", severity: "warning", message, action };
-}
 
 export function checkOpenFilesLimit({ p2p }: Config): Finding {
   const [limit, needed] = [readOpenFilesLimit(), countFileDescriptorsNeeded(p2p.maxPeers)];

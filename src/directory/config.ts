@@ -132,7 +132,6 @@ const NON_SETTING_VARIABLES = new Set([
   "CAIRN_KEY",
   "CAIRN_SIGNER",
   "CAIRN_PASSPHRASE_FILE",
-  "CAIRN_STARTED_BY_OLD_NODE",
 ]);
 
 /** Reads `DIR/config.toml`, which must exist, and overrides it with environment variables and flags. */

@@ -12,7 +12,6 @@ import { RULES_VERSION } from "../../chain/versions.ts";
 import { collectConfigSources } from "../../src/cli/setup/config.ts";
 import { diagnoseNode } from "../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../src/diagnosis/finding.ts";
-import { checkNodeJsVersion } from "../../src/diagnosis/machineChecks.ts";
 import { findSettingConflicts } from "../../src/diagnosis/settingsChecks.ts";
 import { probePeers } from "../../src/diagnosis/probePeers.ts";
 import { resolveConfig } from "../../src/directory/config.ts";
@@ -167,10 +166,6 @@ test.each([
   expect([...findSettingConflicts(loaded.value.config, 3)].map((each) => each.message)).toEqual([
     expect.stringContaining(message),
   ]);
-});
-
-test("The diagnosis names releases of Node.js without long-term support", () => {
-  expect([checkNodeJsVersion("24.1.0").severity, checkNodeJsVersion("25.0.0").severity]).toEqual(["ok", "warning"]);
 });
 
 test("A dead proxy is critical, and does not let the other nodes pass for lost in a recovery", async () => {

@@ -8,8 +8,8 @@ import { INFERRED_TYPES } from "./inferredTypes.ts";
 import { installDirectory, type Shell } from "./user.ts";
 
 /**
- * Seeds `cairn dev`, runs a typed program against it, and changes the application. The project runs under the Node.js that
- * npm has installed for it, and takes a call from the oldest release that the package allows.
+ * Seeds `cairn dev`, runs a typed program against it, and changes the application. The project takes a call from the oldest
+ * release of Node.js that the package allows.
  */
 export async function expectChangingProject(inProject: Shell): Promise<void> {
   const basePort = await reservePorts();

@@ -1,6 +1,5 @@
 /** A new project on a colleague's machine, which has pnpm and nothing of its author's files. */
 // @module-tag release
-import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { CHROMIUM, openBrowser } from "../explorer/browser.ts";
@@ -16,8 +15,7 @@ test.skipIf(CHROMIUM === undefined)(
   async () => {
     const { tarball, bin } = await sharedInstallation();
     const dir = installDirectory();
-    symlinkSync(process.execPath, join(dir, "node"));
-    const home = new Shell(dir, [dir]);
+    const home = new Shell(dir);
     await home.withPath(bin).run(`cp '${tarball}' given.tgz
     cairn new board --template web --package given.tgz --no-install
     cd board; git init -q; git -c core.compression=0 add -A
@@ -32,7 +30,6 @@ test.skipIf(CHROMIUM === undefined)(
       .withPath(join(dir, "clone", "node_modules", ".bin"));
     await clone.run(`sed -i s/5173/${pagePort}/ package.json; ${PNPM} install --prefer-offline`);
     expect(await clone.run("cat package.json pnpm-lock.yaml")).not.toContain(dir);
-    expect(existsSync(join(clone.dir, "node_modules", "node"))).toBe(false);
 
     const dev = clone.start(`cairn dev --base-port ${basePort}`);
     await dev.says("ready http");

@@ -1,12 +1,12 @@
 /** The tarball as a security review and a server without npm get it: unpacked, with no installed package. */
 import { globSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { expect, test } from "vitest";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { makeTarball, REPOSITORY, Shell } from "./user.ts";
 
 const dir = scratchDirectory();
-const shell = new Shell(dir, [dirname(process.execPath)]);
+const shell = new Shell(dir);
 await shell.run(`tar xzf '${await makeTarball()}'`);
 const root = join(dir, "package");
 const read = (file: string, from = root): string => readFileSync(join(from, file), "utf8");

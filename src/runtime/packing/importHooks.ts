@@ -42,7 +42,6 @@ export function loadTypedModule(
 }
 
 export function enableTypeScriptImports(): void {
-  if ((module.registerHooks as unknown) === undefined) return;
   module.registerHooks({
     resolve: (specifier, context, next) => {
       try {

@@ -24,7 +24,7 @@ const read = (file: string): string => readFileSync(join(project, file), "utf8")
 const edit = (file: string, from: string, to: string): void =>
   writeFileSync(join(project, file), read(file).replace(from, to));
 
-for (const template of ["web", "tickets", "accounts"])
+for (const template of ["web", "tickets", "payments"])
   await newCommand(join(root, template), { template, install: false, package: "unused" });
 mkdirSync(join(root, "node_modules", "@types"), { recursive: true });
 symlinkSync(REPOSITORY, join(root, "node_modules", "cairn-ledger"));
@@ -67,8 +67,8 @@ live.accountOfKey({}, () => undefined);
 test("Every template passes its check of types, which knows results and live answers, and the tests of web pass", async () => {
   writeFileSync(join(project, "types.ts"), TYPES);
   const run = (line: string, cwd: string) => runProgram("sh", ["-c", line], { cwd, env: { PATH }, withinMs: 120_000 });
-  for (const template of ["web", "tickets", "accounts"]) await run(scripts.typecheck, join(root, template));
-  expect(await run(scripts.test.replace("node_modules/node/bin/", ""), project)).toMatch(/pass 2\n.*fail 0\n/);
+  for (const template of ["web", "tickets", "payments"]) await run(scripts.typecheck, join(root, template));
+  expect(await run(scripts.test, project)).toMatch(/pass 2\n.*fail 0\n/);
 });
 
 test.skipIf(CHROMIUM === undefined)(

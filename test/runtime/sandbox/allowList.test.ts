@@ -9,14 +9,13 @@ import { scratchDirectory } from "../../fixtures/resources.ts";
 import { beginChain, load, outcome } from "./written.ts";
 
 const dir = scratchDirectory();
-const hasEscape = "escape" in RegExp;
 
 it("The lists classify every built-in of this release of Node.js", () => {
   // A process of its own lacks the global names of the test runner.
   const list = new URL("../../../src/runtime/trusted/allowList.ts", import.meta.url).href;
   const program = join(dir, "unclassified.mjs");
   writeFileSync(program, `import { unclassified } from "${list}"; console.log(JSON.stringify(unclassified()));`);
-  const { stdout } = spawnSync(process.execPath, ["--experimental-strip-types", program], { encoding: "utf8" });
+  const { stdout } = spawnSync(process.execPath, [program], { encoding: "utf8" });
   expect(stdout).toBe("[]\n");
 });
 
@@ -72,9 +71,11 @@ it("A package of the application lacks newer built-ins, too, and the node keeps 
     "node_modules/odd/package.json": '{"name":"odd","type":"module","exports":"./main.js"}',
     "node_modules/odd/main.js": "export const later = () => typeof RegExp.escape, atLoad = later();",
   });
-  const native = hasEscape ? "function" : "undefined";
-  expect([outcome(application), outcome(application, 4)]).toEqual([Array(2).fill("undefined"), [native, native]]);
-  expect(typeof Reflect.get(RegExp, "escape")).toBe(native);
+  expect([outcome(application), outcome(application, 4)]).toEqual([
+    Array(2).fill("undefined"),
+    Array(2).fill("function"),
+  ]);
+  expect(typeof Reflect.get(RegExp, "escape")).toBe("function");
 });
 
 it("RegExp.$1 shows a match of the transaction, and none that the node made before it", () => {
@@ -91,7 +92,7 @@ it("Code of the node has newer built-ins while an application calls it", () => {
   const watched: string[] = [];
   application.watch?.({ begins: () => watched.push(typeof Reflect.get(RegExp, "escape")), ends: () => undefined });
   outcome(application);
-  expect(watched).toEqual([hasEscape ? "function" : "undefined"]);
+  expect(watched).toEqual(["function"]);
 });
 
 it.each([
@@ -112,42 +113,38 @@ it("A JSON file is imported as it is, and modules can import each other in a cyc
   expect(outcome(application)).toEqual([{ Date: [1] }, 1]);
 });
 
-if (hasEscape)
-  describe("chains of earlier rules", () => {
-    it.each([
-      ['return RegExp.escape(".")', "", "\\.", "TypeError", /main\.js:4: Node\.js 22\.15 lacks RegExp\.escape/],
-      ["return dot", 'const dot = RegExp.escape(".");', "\\.", "NOT_DETERMINISTIC", /escape is not a function/],
-      ["return new Float16Array(1).length", "", 1, "ReferenceError", /lacks Float16Array/],
-      ['return /(?i:a)/.test("A")', "", true, "SyntaxError", /lacks the regular expression/],
-      ["using a = null; return 1", "", 1, "NOT_DETERMINISTIC", /lacks the declaration using/],
-    ])(
-      "`%s` keeps its result under earlier rules, and a new chain refuses it",
-      (body, head, earlier, present, refusal) => {
-        const application = load(dir, body, head);
-        beginChain(application, 4);
-        expect([outcome(application, 4), outcome(application), outcome(application, 4)]).toEqual([
-          earlier,
-          present,
-          earlier,
-        ]);
-        expect(() => beginChain(application, 5)).toThrow(refusal);
-      },
-    );
+describe("chains of earlier rules", () => {
+  it.each([
+    ['return RegExp.escape(".")', "", "\\.", "TypeError", /main\.js:4: Node\.js 22\.15 lacks RegExp\.escape/],
+    ["return dot", 'const dot = RegExp.escape(".");', "\\.", "NOT_DETERMINISTIC", /escape is not a function/],
+    ["return new Float16Array(1).length", "", 1, "ReferenceError", /lacks Float16Array/],
+    ['return /(?i:a)/.test("A")', "", true, "SyntaxError", /lacks the regular expression/],
+    ["using a = null; return 1", "", 1, "NOT_DETERMINISTIC", /lacks the declaration using/],
+  ])(
+    "`%s` keeps its result under earlier rules, and a new chain refuses it",
+    (body, head, earlier, present, refusal) => {
+      const application = load(dir, body, head);
+      beginChain(application, 4);
+      expect([outcome(application, 4), outcome(application), outcome(application, 4)]).toEqual([
+        earlier,
+        present,
+        earlier,
+      ]);
+      expect(() => beginChain(application, 5)).toThrow(refusal);
+    },
+  );
 
-    it.each([
-      ["return isThere", 'const isThere = typeof RegExp.escape === "function" && !!RegExp.escape("a");', true, false],
-      ["return[...[2,1]].sort()", "", "ReferenceError", [1, 2]],
-      ["return structuredClone(new Date(0)) instanceof Date", "", false, true],
-      ["return [].constructor === Array", "", false, true],
-    ])(
-      "`%s` keeps its result under earlier rules, and is correct from version 5 on",
-      (body, head, earlier, present) => {
-        const application = load(dir, body, head);
-        beginChain(application, 5);
-        expect([outcome(application, 4), outcome(application)]).toEqual([earlier, present]);
-      },
-    );
+  it.each([
+    ["return isThere", 'const isThere = typeof RegExp.escape === "function" && !!RegExp.escape("a");', true, false],
+    ["return[...[2,1]].sort()", "", "ReferenceError", [1, 2]],
+    ["return structuredClone(new Date(0)) instanceof Date", "", false, true],
+    ["return [].constructor === Array", "", false, true],
+  ])("`%s` keeps its result under earlier rules, and is correct from version 5 on", (body, head, earlier, present) => {
+    const application = load(dir, body, head);
+    beginChain(application, 5);
+    expect([outcome(application, 4), outcome(application)]).toEqual([earlier, present]);
   });
+});
 
 it("Versions 4 and 5 of the rules stop a loop at the same iteration", () => {
   const application = load(

@@ -46,7 +46,6 @@ interface BankClient {
 }
 
 export async function prepareCairn(checkout: string, isTrusted: boolean): Promise<StartLedger> {
-  if (tls.setDefaultCACertificates === undefined) throw new Error("this benchmark needs Node.js 24.5 or newer");
   const client = await importClientLibrary(checkout);
   return async (place) => {
     const token = await configureTlsAndToken(place.dir);
