@@ -13,12 +13,8 @@ export function computeRowChecksum(height: number, ...parts: readonly Uint8Array
   return parts.reduce(extendChecksum, crc32(encodeHeight(height)));
 }
 
-/**
- * Extends a checksum with more bytes. Skips empty arrays, because before Node.js 24.15 `crc32` returns 0 for an empty
- * array from SQLite.
- */
 export function extendChecksum(crc: number, part: Uint8Array): number {
-  return part.length === 0 ? crc : crc32(part, crc);
+  return crc32(part, crc);
 }
 
 export function computeEvidenceChecksum(producer: Uint8Array, kind: Uint8Array, bytes: Uint8Array): number {
