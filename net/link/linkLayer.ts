@@ -275,6 +275,10 @@ export class LinkLayer {
     return this.#stopped;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   async #stop(): Promise<void> {
     this.#stopping.abort();
     this.#dialer.stop();

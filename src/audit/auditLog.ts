@@ -2,13 +2,14 @@
  * The directory in which an audit stores the proof of the newest verified block, a log of verified chain heads, and
  * fork evidence.
  */
-import { appendFileSync, closeSync, fstatSync, openSync, readSync, renameSync } from "node:fs";
+import { appendFileSync, fstatSync, readSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import type { ForkEvidence, LightHead, LightState } from "../client/light/index.ts";
 import { describeWriteError } from "../system/systemError.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { readBytes } from "../system/textFile.ts";
 import { makeDirectory } from "../system/ownership.ts";
+import { openDescriptor } from "../system/descriptor.ts";
 
 /** Size of `heads.jsonl` at which its older half is deleted. */
 const LOG_MAX_BYTES = 4 * 1024 * 1024;
@@ -88,12 +89,8 @@ export class AuditLog {
 }
 
 function checkForPartialLastLine(file: string): { readonly size: number; readonly isCut: boolean } {
-  const descriptor = openSync(file, "a+");
-  try {
-    const { size } = fstatSync(descriptor);
-    const last = Buffer.alloc(1);
-    return { size, isCut: size > 0 && readSync(descriptor, last, 0, 1, size - 1) === 1 && last[0] !== 10 };
-  } finally {
-    closeSync(descriptor);
-  }
+  using opened = openDescriptor(file, "a+");
+  const { size } = fstatSync(opened.fd);
+  const last = Buffer.alloc(1);
+  return { size, isCut: size > 0 && readSync(opened.fd, last, 0, 1, size - 1) === 1 && last[0] !== 10 };
 }

@@ -135,19 +135,14 @@ function findLowestHeight(manifest: Backup["manifest"], dir: string): number {
 
 /** Reads which blocks and receipts a node stores. Throws StorageError, also for the directory of another chain. */
 export function readStoredHeights(dir: string, { chainId }: GenesisFile): StoredHeights {
-  const chain = ChainReader.open(dir, chainId);
-  let state: StateReader | undefined;
-  try {
-    state = StateReader.open(dir, chainId);
-    const { firstHeight = 1, irreversible } = chain.readMeta();
-    return {
-      firstHeight,
-      firstReceiptHeight: Math.max(firstHeight, state.readFirstReceiptHeight()),
-      height: irreversible?.height ?? 0,
-    };
-  } finally {
-    for (const reader of [chain, state]) reader?.close();
-  }
+  using chain = ChainReader.open(dir, chainId);
+  using state = StateReader.open(dir, chainId);
+  const { firstHeight = 1, irreversible } = chain.readMeta();
+  return {
+    firstHeight,
+    firstReceiptHeight: Math.max(firstHeight, state.readFirstReceiptHeight()),
+    height: irreversible?.height ?? 0,
+  };
 }
 
 /** Installs the isolated code that old blocks reference, so that verifying the node can re-execute them. */

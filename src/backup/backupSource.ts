@@ -29,10 +29,8 @@ import { openChain, readNodeGenesis } from "../inspect/openChain.ts";
 import type { ChainSource } from "../inspect/source/chainSource.ts";
 
 /** The node from which a backup reads. It may prune or fetch old blocks meanwhile, so its missing ranges can change. */
-export interface BackupSource extends Pick<
-  ChainSource,
-  "listMissingRanges" | "isPrivate" | "findPackedCode" | "close"
-> {
+export interface BackupSource
+  extends Disposable, Pick<ChainSource, "listMissingRanges" | "isPrivate" | "findPackedCode"> {
   /** The directory or URL, for messages. */
   readonly name: string;
   readonly genesis: GenesisFile;
@@ -114,17 +112,13 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
       async getFrontier(height) {
         const segment =
           height < (chain.readFirstHeight() ?? 1) ? findRangeContaining(archive.ranges, height) : undefined;
-        const reader = ChainReader.open(segment ? getSegmentDir(dir, segment) : dir);
-        try {
-          reader.beginRead();
-          return height < (reader.readFirstHeight() ?? 1) ? undefined : readHistoryBelow(reader, height)?.frontier;
-        } finally {
-          reader.close();
-        }
+        using reader = ChainReader.open(segment ? getSegmentDir(dir, segment) : dir);
+        reader.beginRead();
+        return height < (reader.readFirstHeight() ?? 1) ? undefined : readHistoryBelow(reader, height)?.frontier;
       },
       readSnapshot: () => readLocalSnapshot(dir),
       findPackedCode: async (hash) => findCode(dir, hash),
-      close() {
+      [Symbol.dispose]() {
         for (const reader of [chain, state, archive]) reader?.close();
       },
     };

@@ -70,17 +70,13 @@ export function openDocumentSource(
         : undefined;
       const last = organisations.length === 0 ? 0 : (state?.readLastChange() ?? 0);
       for (let tries = isRunning ? FEED_POLLING.tries : 1; tries > 0; tries--) {
-        const index = new DocumentFileIndex(files.folder, chainId, "read");
-        try {
-          if (
-            organisations.length === 0 ||
-            (state && areFeedsAppliedUpTo(state, index.readCursors(organisations), last))
-          ) {
-            const pending = requested && omitMoved(listPendingFiles(files.folder, index, requested), organisations);
-            return { ...index.listStoredAndErased(after), organisations, pending };
-          }
-        } finally {
-          index.close();
+        using index = new DocumentFileIndex(files.folder, chainId, "read");
+        if (
+          organisations.length === 0 ||
+          (state && areFeedsAppliedUpTo(state, index.readCursors(organisations), last))
+        ) {
+          const pending = requested && omitMoved(listPendingFiles(files.folder, index, requested), organisations);
+          return { ...index.listStoredAndErased(after), organisations, pending };
         }
         await sleep(FEED_POLLING.ms);
       }

@@ -64,14 +64,10 @@ function beginImport(node: string, progress: string): void {
 /** Checks a trusted block that an earlier run has imported. @returns the trusted block, if the replay must check it */
 function checkImportedTrustedBlock({ trusted }: OpenLog, progress: string, height: number): OpenLog["trusted"] {
   if (trusted === undefined || trusted.height >= height) return trusted;
-  const chain = ChainReader.open(progress);
-  try {
-    const found = chain.readIdAt(trusted.height);
-    if (found === trusted.id) return undefined;
-    throw new AuditError(`its block ${trusted.height} is ${found}, and not the trusted one`);
-  } finally {
-    chain.close();
-  }
+  using chain = ChainReader.open(progress);
+  const found = chain.readIdAt(trusted.height);
+  if (found === trusted.id) return undefined;
+  throw new AuditError(`its block ${trusted.height} is ${found}, and not the trusted one`);
 }
 
 function moveFiles(from: string, to: string, isMoved: (name: string) => boolean): void {

@@ -4,7 +4,7 @@ import { LinkError } from "../../net/link/error.ts";
 import { ClientError } from "../client/errors.ts";
 import type { DirectoryError } from "../directory/nodeDirectory.ts";
 import { Failure, type FailureKind } from "../system/failure.ts";
-import { describeWriteError } from "../system/systemError.ts";
+import { describeWriteError, getFirstError } from "../system/systemError.ts";
 
 /** Exit statuses: 0 success, 1 negative result or refusal, 2 usage error, 3 node unreachable or file unreadable. */
 export const EXIT = { ok: 0, no: 1, usage: 2, unreachable: 3 } as const;
@@ -25,7 +25,8 @@ const KIND_BY_ERROR_NAME = new Map<string, FailureKind>([
  * Converts an expected error to a Failure; returns undefined for a bug. `main` applies this to everything that a
  * command throws, so commands catch errors only to add detail.
  */
-export function toFailure(error: unknown): Failure | undefined {
+export function toFailure(thrown: unknown): Failure | undefined {
+  const error = getFirstError(thrown);
   if (error instanceof Failure) return error;
   if (error instanceof ClientError) return explainClientError(error);
   if (!(error instanceof Error)) return undefined;
@@ -85,7 +86,8 @@ export function isSystemError(error: unknown): error is NodeJS.ErrnoException {
 }
 
 /** Reports a system error as a failed write to `path` (exit status 3). Rethrows any other error. */
-export function throwWriteError(path: string, error: unknown): never {
+export function throwWriteError(path: string, thrown: unknown): never {
+  const error = getFirstError(thrown);
   throw isSystemError(error) ? new Failure("unavailable", describeWriteError(path, error)) : error;
 }
 

@@ -1,9 +1,10 @@
 /**
  * Reports the activity of a node that is used to develop an application: its transactions, and the errors that it logs.
  */
-import { closeSync, openSync, readFileSync, readSync, statSync } from "node:fs";
+import { readFileSync, readSync, statSync } from "node:fs";
 import type { BlockAnswer } from "../client/responseGuards.ts";
 import { CairnClient } from "../client/index.ts";
+import { openDescriptor } from "../system/descriptor.ts";
 
 export type Activity =
   /** An error that the application threw, or a report that executing a transaction twice gave different results. */
@@ -51,12 +52,12 @@ async function* listActivity(
     }
     return names.get(author);
   };
-  const log = openSync(logFile, "r");
+  using opened = openDescriptor(logFile, "r");
   try {
-    readSync(log, Buffer.alloc(skipped), 0, skipped, null);
+    readSync(opened.fd, Buffer.alloc(skipped), 0, skipped, null);
     for await (const { transactions = [], receipts } of client.stream({ from, signal })) {
       names.clear();
-      const written = readFileSync(log, "utf8"); // Reads only the text appended since the last read.
+      const written = readFileSync(opened.fd, "utf8"); // Reads only the text appended since the last read.
       for (const [, text = ""] of written.matchAll(/ error \[application\] (.*)/g)) yield { kind: "error", text };
       // Each transaction is executed twice, so the log repeats its warnings.
       for (const text of new Set(written.match(/(?<=\[application\] )warning: .*/g))) yield { kind: "warning", text };
@@ -67,7 +68,5 @@ async function* listActivity(
     }
   } catch {
     // the node stops
-  } finally {
-    closeSync(log);
   }
 }

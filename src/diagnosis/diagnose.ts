@@ -168,9 +168,8 @@ function readStoredChainInfo(
       finding: { check: "databases", severity: "notice", message },
     };
   }
-  let chain: ChainDirectory | undefined;
   try {
-    chain = ChainDirectory.open(dir);
+    using chain = ChainDirectory.open(dir);
     const newest = chain.block("irreversible");
     const time = typeof newest === "object" ? newest.block.header.time : 0;
     // Report missing blocks only if an archive file holds older blocks. Pruning deletes the oldest files first, so it
@@ -202,7 +201,5 @@ function readStoredChainInfo(
     if (!(error instanceof StorageError)) throw error;
     const finding = { check: "databases", severity: "critical", message: error.message } as const;
     return { producers: genesis.producers, time: 0, hasRecord: true, finding };
-  } finally {
-    chain?.close();
   }
 }

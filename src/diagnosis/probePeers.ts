@@ -117,39 +117,35 @@ export async function probePeers({
         onDrained: () => undefined,
       },
     );
-  const link = await start(config.p2p.listen).catch((error: unknown) => {
+  await using link = await start(config.p2p.listen).catch((error: unknown) => {
     // Fall back to loopback, because a directory copied to another machine may have an unavailable listen address.
     if (error instanceof LinkError) return start("127.0.0.1:0");
     throw error;
   });
-  try {
-    const others = producers.filter((producer) => producer.key !== key.publicKey);
-    for (const { key: producer, address } of others) dial(() => link.setDialTarget(address, producer));
-    for (const address of config.p2p.peers) dial(() => link.setDialTarget(address));
-    const { found } = await KnownPeers.open(dir, genesis.chainId, SILENT);
-    for (const { record, usable } of found)
-      for (const address of usable) dial(() => link.addDiscoveredTarget(address, record.node));
-    const isDone = ({ peer, failures, breaker }: TargetInfo): boolean => {
-      const answer = peer === undefined ? undefined : answering.get(peer);
-      return answer === undefined ? failures >= DIAL_ATTEMPTS_MAX || breaker === "open" : hasResponded(answer);
-    };
-    const end = Date.now() + PROBE_TIMEOUT_MS;
-    const areHeard = (): boolean => expected.every((peer) => hasResponded(answering.get(peer)));
-    while (Date.now() < end && !(link.getStats().targets.every(isDone) && areHeard())) await sleep(POLL_INTERVAL_MS);
-    // Fail if the proxy blocked a dial, because running nodes would otherwise be reported as unreachable.
-    const blocked = link.listConnectFailures().find(({ reason }) => reason === "proxyDown" || reason === "proxyLogin");
-    if (blocked !== undefined)
-      throw new Failure(
-        "unavailable",
-        `the other nodes cannot be asked: ${blocked.detail}; check the proxy and p2p.proxy`,
-      );
-    // Anybody can connect, so only the nodes that were asked count. Either side may have dialed first.
-    const asked = new Set([...others.map((each) => each.key), ...found.map(({ record }) => record.node)]);
-    for (const { peer } of link.getStats().targets) if (peer !== undefined && answering.has(peer)) asked.add(peer);
-    return { answering: [...answering.values()].filter((each) => asked.has(each.key)), asked: [...asked] };
-  } finally {
-    await link.stop();
-  }
+  const others = producers.filter((producer) => producer.key !== key.publicKey);
+  for (const { key: producer, address } of others) dial(() => link.setDialTarget(address, producer));
+  for (const address of config.p2p.peers) dial(() => link.setDialTarget(address));
+  const { found } = await KnownPeers.open(dir, genesis.chainId, SILENT);
+  for (const { record, usable } of found)
+    for (const address of usable) dial(() => link.addDiscoveredTarget(address, record.node));
+  const isDone = ({ peer, failures, breaker }: TargetInfo): boolean => {
+    const answer = peer === undefined ? undefined : answering.get(peer);
+    return answer === undefined ? failures >= DIAL_ATTEMPTS_MAX || breaker === "open" : hasResponded(answer);
+  };
+  const end = Date.now() + PROBE_TIMEOUT_MS;
+  const areHeard = (): boolean => expected.every((peer) => hasResponded(answering.get(peer)));
+  while (Date.now() < end && !(link.getStats().targets.every(isDone) && areHeard())) await sleep(POLL_INTERVAL_MS);
+  // Fail if the proxy blocked a dial, because running nodes would otherwise be reported as unreachable.
+  const blocked = link.listConnectFailures().find(({ reason }) => reason === "proxyDown" || reason === "proxyLogin");
+  if (blocked !== undefined)
+    throw new Failure(
+      "unavailable",
+      `the other nodes cannot be asked: ${blocked.detail}; check the proxy and p2p.proxy`,
+    );
+  // Anybody can connect, so only the nodes that were asked count. Either side may have dialed first.
+  const asked = new Set([...others.map((each) => each.key), ...found.map(({ record }) => record.node)]);
+  for (const { peer } of link.getStats().targets) if (peer !== undefined && answering.has(peer)) asked.add(peer);
+  return { answering: [...answering.values()].filter((each) => asked.has(each.key)), asked: [...asked] };
 }
 
 /** Creates the handshake message that a command sends on a new link. */
@@ -183,7 +179,7 @@ export async function findReachableNodes(
     name: PROBE_NAME,
     irreversibleHeight: 0,
   });
-  const link = await LinkLayer.start(
+  await using link = await LinkLayer.start(
     // Use a fresh key, because connecting with a running node's key would replace that node's connections.
     {
       privateKeySeed: generateNodeKey().seed,
@@ -204,16 +200,12 @@ export async function findReachableNodes(
       onDrained: () => undefined,
     },
   );
-  try {
-    for (const { key, address } of nodes) dial(() => link.setDialTarget(address, key));
-    const end = Date.now() + DEFAULT_LIMITS.firstDialTimeoutMs;
-    const isDone = ({ peer, failures }: TargetInfo): boolean =>
-      failures >= DIAL_ATTEMPTS_MAX || (peer !== undefined && found.has(peer));
-    while (Date.now() < end && !link.getStats().targets.every(isDone)) await sleep(POLL_INTERVAL_MS);
-    return found;
-  } finally {
-    await link.stop();
-  }
+  for (const { key, address } of nodes) dial(() => link.setDialTarget(address, key));
+  const end = Date.now() + DEFAULT_LIMITS.firstDialTimeoutMs;
+  const isDone = ({ peer, failures }: TargetInfo): boolean =>
+    failures >= DIAL_ATTEMPTS_MAX || (peer !== undefined && found.has(peer));
+  while (Date.now() < end && !link.getStats().targets.every(isDone)) await sleep(POLL_INTERVAL_MS);
+  return found;
 }
 
 /** Whether a peer has reported its last block or refused the link. */

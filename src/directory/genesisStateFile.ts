@@ -33,16 +33,12 @@ export function copyGenesisState(from: string, dir: string, state: StateFile, on
 export function checkGenesisState(file: string, state: StateFile, onRead: OnStateRead | undefined): void {
   let why = "it is not the state that genesis.json names";
   try {
-    const snapshot = StoredSnapshot.open(file);
-    try {
-      const { parts, root } = snapshot.root;
-      let bytes = 0;
-      // Reading a chunk verifies it.
-      for (const part of snapshot.readParts()) onRead?.((bytes += part.length));
-      if (parts === state.parts && root === state.root) return;
-    } finally {
-      snapshot.close();
-    }
+    using snapshot = StoredSnapshot.open(file);
+    const { parts, root } = snapshot.root;
+    let bytes = 0;
+    // Reading a chunk verifies it.
+    for (const part of snapshot.readParts()) onRead?.((bytes += part.length));
+    if (parts === state.parts && root === state.root) return;
   } catch (error) {
     why = `it is damaged: ${getErrorMessage(error)}`;
   }

@@ -4,7 +4,7 @@
  * group, because service managers hand secrets to services in this way. The file may be encrypted.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject } from "node:crypto";
-import { closeSync, constants, fstatSync, fsyncSync, openSync, rmSync, writeSync } from "node:fs";
+import { closeSync, constants, fstatSync, fsyncSync, rmSync, writeSync } from "node:fs";
 import { toHex } from "../../base/bytes.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import { getEd25519Library, encodePkcs8 } from "../system/ed25519Libraries.ts";
@@ -13,6 +13,7 @@ import { readText } from "../system/textFile.ts";
 import { encodeEncryptedPem, isEncryptedPem, parsePublicKeyComment } from "./signing/encryptedPem.ts";
 import { listPassphraseEncodings, readUserPassphrase, type PassphraseSource } from "./signing/passphrase.ts";
 import { openExclusive } from "../system/atomicFile.ts";
+import { openDescriptor } from "../system/descriptor.ts";
 
 export interface NodeKey {
   /** Ed25519 public key, hex. Other nodes know this node by it. */
@@ -140,16 +141,12 @@ function readKeyText(file: string): Result<string, KeyError> {
   try {
     // Check the open descriptor, not the path, which could be swapped. O_NONBLOCK keeps a named pipe from blocking
     // startup.
-    const descriptor = openSync(file, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0));
-    try {
-      const { mode, size, uid } = fstatSync(descriptor);
-      const self = process.geteuid?.();
-      if (self !== undefined && !hasPrivateMode(mode, uid, self)) return err(createPermissionError(file, mode));
-      if (size > KEY_FILE_MAX_BYTES) return err(createInvalidKeyError(file));
-      return ok(readText(descriptor, KEY_FILE_MAX_BYTES));
-    } finally {
-      closeSync(descriptor);
-    }
+    using opened = openDescriptor(file, constants.O_RDONLY | (constants.O_NONBLOCK ?? 0));
+    const { mode, size, uid } = fstatSync(opened.fd);
+    const self = process.geteuid?.();
+    if (self !== undefined && !hasPrivateMode(mode, uid, self)) return err(createPermissionError(file, mode));
+    if (size > KEY_FILE_MAX_BYTES) return err(createInvalidKeyError(file));
+    return ok(readText(opened.fd, KEY_FILE_MAX_BYTES));
   } catch (error) {
     return err({ code: "KEY_UNREADABLE", file, message: describeReadError(file, error) });
   }

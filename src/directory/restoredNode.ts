@@ -83,12 +83,8 @@ export async function createRestoredNodeDirectory<T>(
 }
 
 function hasBecomePrivate(dir: string): boolean {
-  const chain = ChainReader.open(dir);
-  try {
-    return chain.readProducerSets().some(({ sets }) => decodeProducerSets(sets)?.current.private === true);
-  } finally {
-    chain.close();
-  }
+  using chain = ChainReader.open(dir);
+  return chain.readProducerSets().some(({ sets }) => decodeProducerSets(sets)?.current.private === true);
 }
 
 /**

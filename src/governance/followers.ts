@@ -242,9 +242,8 @@ async function awaitDecisionSigned({ dir, self }: AdmissionState, decision: OwnD
 }
 
 export function readAdmissionState(dir: string): AdmissionState {
-  let chain: ChainDirectory | undefined;
   try {
-    chain = ChainDirectory.open(dir);
+    using chain = ChainDirectory.open(dir);
     const lists = readFollowerLists(dir);
     if (!lists.ok) throw new Failure("unavailable", `${lists.error}; delete it, and start the node again`);
     return {
@@ -264,8 +263,6 @@ export function readAdmissionState(dir: string): AdmissionState {
     };
   } catch (error) {
     throw error instanceof StorageError ? new Failure("unavailable", error.message) : error;
-  } finally {
-    chain?.close();
   }
 }
 

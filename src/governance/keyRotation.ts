@@ -113,25 +113,21 @@ function findReplaceableProducer(
   other: StoredRotationKey | undefined,
   isForced: boolean,
 ): ProducerEntry | undefined {
-  const directory = ChainDirectory.open(dir);
-  try {
-    const found = directory.listProducers().find((each) => each.key === key);
-    const sets = directory.getNextProducerSets();
-    const { current } = sets;
-    if (other?.role === "next" && isMember(sets, other.key.publicKey) && !isForced)
-      throw new Failure(
-        "refused",
-        "a rotation of this key is in progress: start the node to complete it; or override with --force",
-      );
-    const needed = computeQuorumSize(directory.genesis.engine, current);
-    const others = current.producers.filter((each) => each !== key).length;
-    if (found === undefined || isForced || others >= needed) return found;
-    const why = `the other ${others} producers are not a quorum without this producer, ${needed} are needed`;
-    const remedy =
-      "Start the node and run this command again, so that it votes until the change is made; or override with " +
-      "--force";
-    throw new Failure("refused", `${why}\n${remedy}`);
-  } finally {
-    directory.close();
-  }
+  using directory = ChainDirectory.open(dir);
+  const found = directory.listProducers().find((each) => each.key === key);
+  const sets = directory.getNextProducerSets();
+  const { current } = sets;
+  if (other?.role === "next" && isMember(sets, other.key.publicKey) && !isForced)
+    throw new Failure(
+      "refused",
+      "a rotation of this key is in progress: start the node to complete it; or override with --force",
+    );
+  const needed = computeQuorumSize(directory.genesis.engine, current);
+  const others = current.producers.filter((each) => each !== key).length;
+  if (found === undefined || isForced || others >= needed) return found;
+  const why = `the other ${others} producers are not a quorum without this producer, ${needed} are needed`;
+  const remedy =
+    "Start the node and run this command again, so that it votes until the change is made; or override with " +
+    "--force";
+  throw new Failure("refused", `${why}\n${remedy}`);
 }

@@ -34,36 +34,31 @@ export async function listDamagedRanges(
 }
 
 async function* findDamagedRows(dir: string, chainId: string, onProgress: OnProgress) {
-  const chain = attempt(() => ChainReader.open(dir, chainId, "salvage"));
+  using chain = attempt(() => ChainReader.open(dir, chainId, "salvage"));
   if (chain === undefined) return;
-  const state = attempt(() => StateReader.open(dir, chainId));
-  try {
-    const readFirstHeight = (): number => attempt(() => chain.readFirstHeight()) ?? 1;
-    const top = attempt(() => chain.readMeta().irreversible?.height ?? 0);
-    const applied = attempt(() => state?.readAppliedBlock()?.height) ?? 0;
-    let parent: Block | undefined;
-    let lastRead = readFirstHeight() - 1;
-    for (let height = lastRead + 1; height <= (top ?? lastRead + UNREADABLE_RUN_MAX); height++) {
-      if (height % BLOCKS_PER_TURN === 0) await eventLoop(onProgress({ scannedHeight: height }));
-      const block = attempt(() => readIntactBlock(chain, chainId, height));
-      const isLinked = parent === undefined || block?.header.parent === parent.id;
-      parent = block;
-      // A running node may have pruned the block meanwhile.
-      if (block === undefined && height < readFirstHeight()) continue;
-      if (block === undefined && top === undefined) continue;
-      // Without the chain's height, unreadable blocks count as damaged only once a later one shows that they exist.
-      for (let at = lastRead + 1; top === undefined && at < height; at++)
-        yield { what: "blocks", file: chain.file, height: at } as const;
-      lastRead = height;
-      if (block === undefined || !isLinked) yield { what: "blocks", file: chain.file, height } as const;
-      if (attempt(() => hasIntactCertificate(chain, height)) !== true)
-        yield { what: "certificates", file: chain.file, height } as const;
-      if (state !== undefined && block !== undefined && height <= applied && !hasIntactReceipts(state, block))
-        yield { what: "receipts", file: state.file, height } as const;
-    }
-  } finally {
-    chain.close();
-    state?.close();
+  using state = attempt(() => StateReader.open(dir, chainId));
+  const readFirstHeight = (): number => attempt(() => chain.readFirstHeight()) ?? 1;
+  const top = attempt(() => chain.readMeta().irreversible?.height ?? 0);
+  const applied = attempt(() => state?.readAppliedBlock()?.height) ?? 0;
+  let parent: Block | undefined;
+  let lastRead = readFirstHeight() - 1;
+  for (let height = lastRead + 1; height <= (top ?? lastRead + UNREADABLE_RUN_MAX); height++) {
+    if (height % BLOCKS_PER_TURN === 0) await eventLoop(onProgress({ scannedHeight: height }));
+    const block = attempt(() => readIntactBlock(chain, chainId, height));
+    const isLinked = parent === undefined || block?.header.parent === parent.id;
+    parent = block;
+    // A running node may have pruned the block meanwhile.
+    if (block === undefined && height < readFirstHeight()) continue;
+    if (block === undefined && top === undefined) continue;
+    // Without the chain's height, unreadable blocks count as damaged only once a later one shows that they exist.
+    for (let at = lastRead + 1; top === undefined && at < height; at++)
+      yield { what: "blocks", file: chain.file, height: at } as const;
+    lastRead = height;
+    if (block === undefined || !isLinked) yield { what: "blocks", file: chain.file, height } as const;
+    if (attempt(() => hasIntactCertificate(chain, height)) !== true)
+      yield { what: "certificates", file: chain.file, height } as const;
+    if (state !== undefined && block !== undefined && height <= applied && !hasIntactReceipts(state, block))
+      yield { what: "receipts", file: state.file, height } as const;
   }
 }
 

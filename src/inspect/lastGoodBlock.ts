@@ -17,14 +17,12 @@ export function readFirstHeight(dir: string): number {
 }
 
 function readInSalvageMode<T>(dir: string, read: (chain: ChainReader) => T): T | undefined {
-  let chain: ChainReader | undefined;
   try {
-    return read((chain = ChainReader.open(dir, undefined, "salvage")));
+    using chain = ChainReader.open(dir, undefined, "salvage");
+    return read(chain);
   } catch (error) {
     if (error instanceof StorageError) return undefined;
     throw error;
-  } finally {
-    chain?.close();
   }
 }
 

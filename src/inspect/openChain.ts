@@ -1,6 +1,6 @@
 /** Opens the files of a running, stopped or crashed node, for the commands that read them. */
 // oxlint-disable-next-line no-restricted-imports -- The header of a database is binary.
-import { closeSync, openSync, readSync, statSync } from "node:fs";
+import { readSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { NODE_FILES } from "../directory/nodeDirectory.ts";
 import { type GenesisFile, readGenesisFile } from "../directory/genesisFile.ts";
@@ -10,6 +10,7 @@ import { replayJournalIfPossible } from "../storage/chain/journalReplay.ts";
 import { getRecoveryAdvice } from "../storage/errors.ts";
 import { HISTORY_FOLDER, listPageFiles } from "../storage/history/pageFile.ts";
 import { StorageError } from "../storage/types.ts";
+import { openDescriptor } from "../system/descriptor.ts";
 
 /** Reads the genesis of a node's directory. Throws CANNOT_OPEN if the directory has no valid genesis. */
 export function readNodeGenesis(dir: string): GenesisFile {
@@ -40,13 +41,9 @@ function assertSqliteFile(file: string): void {
   if (statSync(file, { throwIfNoEntry: false })?.isFile() !== true) return; // the reader throws for a missing file
   let start: Buffer;
   try {
-    const descriptor = openSync(file, "r");
-    try {
-      start = Buffer.alloc(SQLITE_MAGIC.length);
-      readSync(descriptor, start);
-    } finally {
-      closeSync(descriptor);
-    }
+    using opened = openDescriptor(file, "r");
+    start = Buffer.alloc(SQLITE_MAGIC.length);
+    readSync(opened.fd, start);
   } catch {
     return; // the reader throws for a file that cannot be read
   }

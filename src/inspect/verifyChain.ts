@@ -32,21 +32,20 @@ interface VerifyRequest extends Readonly<Partial<Record<"genesis" | "application
 export async function verifyChain(request: VerifyRequest, onProgress: OnProgress): Promise<VerificationReport> {
   const { where, application: module } = request;
   if (request.isUrl) {
-    const source = request.open();
+    using source = request.open();
     const genesis = await loadGenesis(source, request.genesis);
     const code = unwrapOrFail(await loadChainCode(source, genesis, module));
     const application = withComparison(code.application, genesis, request);
-    return verifyIrreversibleBlocks(source, genesis, { ...code, application }, onProgress, request);
+    return await verifyIrreversibleBlocks(source, genesis, { ...code, application }, onProgress, request);
   }
   const file = request.genesis ?? join(where, NODE_FILES.genesis);
   const genesis = unwrapOrFail(readGenesisFile(file));
   requireChainFile(where);
   const application = withComparison(unwrapOrFail(findDirectoryApplication(where, genesis, module)), genesis, request);
-  if (request.to !== undefined)
-    return verifyIrreversibleBlocks(request.open(), genesis, { application }, onProgress, {
-      ...request,
-      genesis: file,
-    });
+  if (request.to !== undefined) {
+    using source = request.open();
+    return await verifyIrreversibleBlocks(source, genesis, { application }, onProgress, { ...request, genesis: file });
+  }
   const first = readFirstHeight(where);
   if (first > 1) {
     requireSameChain(unwrapOrFail(readGenesisFile(join(where, NODE_FILES.genesis))), genesis, file);
@@ -132,7 +131,5 @@ async function verifyIrreversibleBlocks(
   } catch (error) {
     if (error instanceof FaultFound && error.report !== undefined) return error.report;
     throw error;
-  } finally {
-    source.close();
   }
 }

@@ -63,7 +63,7 @@ export function openStoredChain(dir: string, isTemporary: boolean): StoredChain 
   if (!read.ok) throw new Failure("unavailable", read.error.messages.join("\n"));
   const { genesis, config } = read.value;
   const state = StateReader.open(dir, genesis.chainId, SCAN_CACHE_BYTES);
-  const chain = ChainReader.open(dir, genesis.chainId);
+  using chain = ChainReader.open(dir, genesis.chainId);
   try {
     const { height = 0, id = "" } = state.beginRead() ?? {};
     if (id === "") throw new Failure("unavailable", `${dir} has no state yet; start its node once`);
@@ -78,8 +78,6 @@ export function openStoredChain(dir: string, isTemporary: boolean): StoredChain 
   } catch (error) {
     state.close();
     throw error;
-  } finally {
-    chain.close();
   }
 }
 

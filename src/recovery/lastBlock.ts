@@ -120,68 +120,64 @@ export async function withStateAfterLastBlock<T>(
   await rebuildState(dir, genesis, application, SILENT, (bytes) => onProgress(describeRebuild(bytes)));
   let failure: StorageError | undefined;
   const failed = (error: StorageError): void => void (failure ??= error);
-  const databases = await NodeDatabases.open(
+  await using databases = await NodeDatabases.open(
     { dir, chainId: genesis.chainId, index: false },
     { onFatalError: failed },
     SILENT,
   );
-  try {
-    const { chain, derived } = databases;
-    const damaged: string[] = [];
-    const log = {
-      ...SILENT,
-      write: (level: string, layer: string, text: string) =>
-        level === "error" && layer === "storage" && damaged.push(text),
-    };
-    const restored = await restoreFromDisk(genesis, application, databases, log, {
-      onProgress,
-      checksWholeState: true,
-    });
-    const { height } = restored.oldest.block.header;
-    if (derived.readAppliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
-    const lookup: ProducerLookup = {
-      findProducerSets: (hash, at) => ledger.producerSets.findProducerSets(hash, at),
-      isProducer: (key) => ledger.isProducer(key),
-      listSetsInForce: () => ledger.producerSets.inForce,
-    };
-    const genesisId = makeGenesisBlock(genesis, application).block.id;
-    const { producerSets } = restored.oldest;
-    const refAt = (at: number): BlockRef | undefined => {
-      const stored = chain.reader.readBlockAt(at);
-      return stored && toBlockRef({ ...decodeStoredBlock(chain.reader.file, stored).header, id: stored.id });
-    };
-    const adapter = createEngineAdapter(
-      genesis,
-      genesisId,
-      lookup,
-      findEngineAboveHeight(height, getGenesisEngineEra(genesis, genesisId), producerSets, refAt),
-    );
-    const rejected = OperatorBlocklist.open(REJECTED_BLOCKS, dir).ids;
-    const ledger: Ledger = new Ledger(restored.execution, restored.oldest, adapter.headerRule, rejected);
-    for (const block of restored.blocks) ledger.add(block, isTimestampFarAhead);
-    const certified = adapter.trustsProducers ? undefined : findHighestCertifiedBlock(ledger, restored);
-    if (certified !== undefined) ledger.restrictForkChoice(certified, true);
-    while (ledger.executeBlocks(Number.POSITIVE_INFINITY).more);
-    const last = ledger.head;
-    assertNoDivergentResult(certified === undefined ? [...ledger.listNodes()] : [certified], last);
-    const uncommitted = listBranch(ledger.oldest, last);
-    const undos = uncommitted.flatMap(({ execution }) => execution?.undo ?? []);
-    return use({
-      last,
-      versions: ledger.state.getVersionsAt("head"),
-      uncommitted,
-      leftOut: restored.blocks.length - uncommitted.length,
-      changes: restored.execution.state.computeNetChanges(undos, [], last.height),
-      view: {
-        get: (key) => ledger.state.read(key, "head"),
-        range: (start, end, limit) => ledger.state.readRange(start, end, limit, "head"),
-      },
-      chain: chain.reader,
-      damaged,
-    });
-  } finally {
-    await databases.close();
-  }
+  const { chain, derived } = databases;
+  const damaged: string[] = [];
+  const log = {
+    ...SILENT,
+    write: (level: string, layer: string, text: string) =>
+      level === "error" && layer === "storage" && damaged.push(text),
+  };
+  const restored = await restoreFromDisk(genesis, application, databases, log, {
+    onProgress,
+    checksWholeState: true,
+  });
+  const { height } = restored.oldest.block.header;
+  if (derived.readAppliedHeight() !== height) throw failure ?? new Error(`the state is not that of block ${height}`);
+  const lookup: ProducerLookup = {
+    findProducerSets: (hash, at) => ledger.producerSets.findProducerSets(hash, at),
+    isProducer: (key) => ledger.isProducer(key),
+    listSetsInForce: () => ledger.producerSets.inForce,
+  };
+  const genesisId = makeGenesisBlock(genesis, application).block.id;
+  const { producerSets } = restored.oldest;
+  const refAt = (at: number): BlockRef | undefined => {
+    const stored = chain.reader.readBlockAt(at);
+    return stored && toBlockRef({ ...decodeStoredBlock(chain.reader.file, stored).header, id: stored.id });
+  };
+  const adapter = createEngineAdapter(
+    genesis,
+    genesisId,
+    lookup,
+    findEngineAboveHeight(height, getGenesisEngineEra(genesis, genesisId), producerSets, refAt),
+  );
+  const rejected = OperatorBlocklist.open(REJECTED_BLOCKS, dir).ids;
+  const ledger: Ledger = new Ledger(restored.execution, restored.oldest, adapter.headerRule, rejected);
+  for (const block of restored.blocks) ledger.add(block, isTimestampFarAhead);
+  const certified = adapter.trustsProducers ? undefined : findHighestCertifiedBlock(ledger, restored);
+  if (certified !== undefined) ledger.restrictForkChoice(certified, true);
+  while (ledger.executeBlocks(Number.POSITIVE_INFINITY).more);
+  const last = ledger.head;
+  assertNoDivergentResult(certified === undefined ? [...ledger.listNodes()] : [certified], last);
+  const uncommitted = listBranch(ledger.oldest, last);
+  const undos = uncommitted.flatMap(({ execution }) => execution?.undo ?? []);
+  return use({
+    last,
+    versions: ledger.state.getVersionsAt("head"),
+    uncommitted,
+    leftOut: restored.blocks.length - uncommitted.length,
+    changes: restored.execution.state.computeNetChanges(undos, [], last.height),
+    view: {
+      get: (key) => ledger.state.read(key, "head"),
+      range: (start, end, limit) => ledger.state.readRange(start, end, limit, "head"),
+    },
+    chain: chain.reader,
+    damaged,
+  });
 }
 
 /**

@@ -54,28 +54,24 @@ function buildReplacementVoteRecord(
   dir: string,
   isAlone: boolean,
 ): Result<{ readonly loss: VoteRecordLoss; readonly chainId: string; readonly record: Uint8Array }, LossRefusal> {
-  const directory = ChainDirectory.open(dir);
-  try {
-    const { engine: firstEngine, chainId } = toGenesis(directory.genesis);
-    const vote = directory.readVoteRecord();
-    const { head, byId } = directory.readForkTree();
-    const left = {
-      firstEngine,
-      sets: directory.getNextProducerSets(),
-      view: Math.max(...Array.from(byId.values(), ({ view }) => view)),
-      head: toBlockRef(head),
-      genesis: directory.genesisRef,
-      old: vote.verdict === "ok" ? vote.record.content : undefined,
-    };
-    const verdict = vote.verdict === "ok" ? "old" : vote.verdict;
-    return mapOk(buildRecordAfterLoss(left, isAlone), ({ record, ...loss }) => ({
-      loss: { verdict, ...loss },
-      chainId,
-      record,
-    }));
-  } finally {
-    directory.close();
-  }
+  using directory = ChainDirectory.open(dir);
+  const { engine: firstEngine, chainId } = toGenesis(directory.genesis);
+  const vote = directory.readVoteRecord();
+  const { head, byId } = directory.readForkTree();
+  const left = {
+    firstEngine,
+    sets: directory.getNextProducerSets(),
+    view: Math.max(...Array.from(byId.values(), ({ view }) => view)),
+    head: toBlockRef(head),
+    genesis: directory.genesisRef,
+    old: vote.verdict === "ok" ? vote.record.content : undefined,
+  };
+  const verdict = vote.verdict === "ok" ? "old" : vote.verdict;
+  return mapOk(buildRecordAfterLoss(left, isAlone), ({ record, ...loss }) => ({
+    loss: { verdict, ...loss },
+    chainId,
+    record,
+  }));
 }
 
 /** Resolves when the record is on disk. */

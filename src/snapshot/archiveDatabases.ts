@@ -55,13 +55,9 @@ function listCodeFiles(dir: string): string[] {
 }
 
 function readHeightRange(dir: string): HeightRange | undefined {
-  const chain = ChainReader.open(dir);
-  try {
-    const { firstHeight, irreversible } = chain.readMeta();
-    return firstHeight === undefined ? undefined : irreversible && { from: firstHeight, to: irreversible.height };
-  } finally {
-    chain.close();
-  }
+  using chain = ChainReader.open(dir);
+  const { firstHeight, irreversible } = chain.readMeta();
+  return firstHeight === undefined ? undefined : irreversible && { from: firstHeight, to: irreversible.height };
 }
 
 /**

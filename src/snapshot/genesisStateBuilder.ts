@@ -89,6 +89,10 @@ export class GenesisStateBuilder implements StateAccess {
     this.#connection.close();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #prepare(sql: string): Database.Statement<unknown[], SnapshotEntry> {
     let statement = this.#statements.get(sql);
     if (statement === undefined) this.#statements.set(sql, (statement = this.#connection.prepare(sql)));

@@ -28,13 +28,9 @@ export function listConfigurations(first: SnapshotRecord): (Configuration | unde
  * unsigned.
  */
 export function listReferencedCodeHashes(dir: string, { terms }: Pick<Genesis, "terms">): Set<string> {
-  const chain = ChainReader.open(dir);
-  try {
-    const later = chain.readProducerSets().map(({ sets }) => decodeProducerSets(sets)?.current.code);
-    return new Set([terms?.code, ...later].filter((hash) => hash !== undefined));
-  } finally {
-    chain.close();
-  }
+  using chain = ChainReader.open(dir);
+  const later = chain.readProducerSets().map(({ sets }) => decodeProducerSets(sets)?.current.code);
+  return new Set([terms?.code, ...later].filter((hash) => hash !== undefined));
 }
 
 /** Lists the code hashes that the chain references but for which the node's directory has no intact file. */

@@ -7,7 +7,7 @@
 import { existsSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { formatRebuildAdvice } from "../../chain/state/rebuildAdvice.ts";
-import { getErrorMessage, getSystemErrorCode } from "../system/systemError.ts";
+import { getErrorMessage, getFirstError, getSystemErrorCode } from "../system/systemError.ts";
 import { StorageError, type StorageErrorCode } from "./types.ts";
 
 export type FileKind = "chain" | "derived" | "lock";
@@ -66,7 +66,8 @@ function describeStorageError(code: StorageErrorCode, file: string, kind: FileKi
 }
 
 /** Turns any thrown value into a StorageError about `file`. */
-export function toStorageError(error: unknown, file: string, kind: FileKind): StorageError {
+export function toStorageError(thrown: unknown, file: string, kind: FileKind): StorageError {
+  const error = getFirstError(thrown);
   if (error instanceof StorageError) return error;
   const said = getSystemErrorCode(error) ?? "no code";
   if (said === "ERR_DLOPEN_FAILED") {

@@ -5,9 +5,10 @@
  * process could then assume that it is the last user, and delete the write-ahead log. So a file that this process has
  * open through SQLite is never read directly: `markOpen` and `markClosed` track these files.
  */
-import { closeSync, openSync, readSync, realpathSync, statSync } from "node:fs";
+import { readSync, realpathSync, statSync } from "node:fs";
 import { type FileKind, getRecoveryAdvice } from "./errors.ts";
 import { StorageError } from "./types.ts";
+import { openDescriptor } from "../system/descriptor.ts";
 
 const HEADER_BYTES = 100;
 const MAGIC = "SQLite format 3\0";
@@ -77,11 +78,7 @@ function createTruncatedError(file: string, kind: FileKind, presentBytes: number
 }
 
 function readHeader(file: string): Buffer {
-  const descriptor = openSync(file, "r");
-  try {
-    const header = Buffer.alloc(HEADER_BYTES);
-    return header.subarray(0, readSync(descriptor, header, 0, HEADER_BYTES, 0));
-  } finally {
-    closeSync(descriptor);
-  }
+  using opened = openDescriptor(file, "r");
+  const header = Buffer.alloc(HEADER_BYTES);
+  return header.subarray(0, readSync(opened.fd, header, 0, HEADER_BYTES, 0));
 }

@@ -1,6 +1,7 @@
 /** Makes files, and the names of files, survive a power loss. All functions throw the system's error. */
-import { closeSync, fsyncSync, openSync } from "node:fs";
+import { fsyncSync } from "node:fs";
 import { open } from "node:fs/promises";
+import { openDescriptor } from "./descriptor.ts";
 
 /** Whether directories can be synced. Windows cannot do that, but its file system journals directory changes itself. */
 const canSyncDirectories = (): boolean => process.platform !== "win32";
@@ -18,19 +19,11 @@ export function syncDirectory(dir: string): void {
 /** Asynchronous {@link syncDirectory}, for a running node whose event loop must not block on the disk. */
 export async function syncDirectoryInBackground(dir: string): Promise<void> {
   if (!canSyncDirectories()) return;
-  const handle = await open(dir, "r");
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(dir, "r");
+  await handle.sync();
 }
 
 function syncPath(path: string, flags: "r" | "r+"): void {
-  const descriptor = openSync(path, flags);
-  try {
-    fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
+  using opened = openDescriptor(path, flags);
+  fsyncSync(opened.fd);
 }

@@ -4,19 +4,18 @@
  */
 import {
   chmodSync,
-  closeSync,
   constants,
   fchownSync,
   fstatSync,
   lchownSync,
   lstatSync,
   mkdirSync,
-  openSync,
   readdirSync,
   type Stats,
   statSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
+import { openDescriptor } from "./descriptor.ts";
 
 /** Modes of new files. */
 export const FILE_MODES = { shared: 0o644, ownerOnly: 0o600 } as const;
@@ -111,13 +110,9 @@ function chownRecursively(path: string, owner: Stats): void {
  * symlink.
  */
 function withOpenDirectory(dir: string, flags: number, use: (stats: Stats, entries: () => string[]) => void): void {
-  const descriptor = openSync(dir, constants.O_RDONLY | constants.O_DIRECTORY | flags);
-  try {
-    const opened = process.platform === "linux" ? `/proc/self/fd/${descriptor}` : dir;
-    use(fstatSync(descriptor), () => readdirSync(opened).map((name) => join(opened, name)));
-  } finally {
-    closeSync(descriptor);
-  }
+  using opened = openDescriptor(dir, constants.O_RDONLY | constants.O_DIRECTORY | flags);
+  const path = process.platform === "linux" ? `/proc/self/fd/${opened.fd}` : dir;
+  use(fstatSync(opened.fd), () => readdirSync(path).map((name) => join(path, name)));
 }
 
 function runBestEffort(change: () => void): void {

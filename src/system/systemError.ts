@@ -3,8 +3,17 @@
 import { constants } from "node:os";
 import { isError } from "../../base/errorClasses.ts";
 
+/**
+ * Returns the error that was thrown first. If closing a resource of `using` fails after another error, JavaScript wraps
+ * both in a SuppressedError, whose own message says nothing about either.
+ */
+export function getFirstError(error: unknown): unknown {
+  return error instanceof SuppressedError ? getFirstError(error.suppressed) : error;
+}
+
 /** Stable code of a thrown system error, such as `ENOENT`; undefined for other values. */
-export function getSystemErrorCode(error: unknown): string | undefined {
+export function getSystemErrorCode(thrown: unknown): string | undefined {
+  const error = getFirstError(thrown);
   if (!isError(error) || !("code" in error) || typeof error.code !== "string") return undefined;
   // Node.js reports an exceeded quota only by its errno, without a code.
   const isQuota = "errno" in error && error.errno === -constants.errno.EDQUOT;
@@ -49,6 +58,7 @@ export function describeWriteError(path: string, error: unknown): string {
   }
 }
 
-export function getErrorMessage(error: unknown): string {
+export function getErrorMessage(thrown: unknown): string {
+  const error = getFirstError(thrown);
   return isError(error) ? error.message : String(error);
 }

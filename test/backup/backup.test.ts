@@ -148,7 +148,7 @@ describe("cairn backup create", () => {
       if (done === 24) throw new Error("the disk is full");
     });
     await expect(failing).rejects.toThrow("the disk is full");
-    source.close();
+    source[Symbol.dispose]();
     expect(await cairn("backup verify broken")).toMatchObject(refusal(1, /never completed/));
     for (const name of ["part.new", "part.new.unfinished"]) writeFileSync(at("broken", name), "a beginning");
     expect(await json("backup create node broken")).toMatchObject({ added: { blocks: 25 } });

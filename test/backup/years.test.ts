@@ -80,10 +80,8 @@ async function create(
   change: (source: BackupSource) => Partial<BackupSource>,
   sizes = DEFAULT_SIZES,
 ) {
-  const source = await openBackupSource(at(node));
-  return createBackup({ ...source, ...change(source) }, at(folder), () => undefined, sizes).finally(() =>
-    source.close(),
-  );
+  using source = await openBackupSource(at(node));
+  return await createBackup({ ...source, ...change(source) }, at(folder), () => undefined, sizes);
 }
 
 /** Expects a node with all blocks, receipts and entries of the index. */

@@ -2,12 +2,14 @@ import { expect, test, vi } from "vitest";
 import { RestoreError } from "../../consensus/replica/restoreState.ts";
 import { LinkError } from "../../net/link/error.ts";
 import { FileDamaged } from "../../src/backup/backupFolder.ts";
-import { EXIT_BY_KIND, toFailure } from "../../src/cli/error.ts";
+import { EXIT_BY_KIND, throwWriteError, toFailure } from "../../src/cli/error.ts";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { AuditError } from "../../src/inspect/replay/resumableAudit.ts";
 import { SnapshotError } from "../../src/snapshot/snapshotFile.ts";
+import { toStorageError } from "../../src/storage/errors.ts";
 import { StorageError } from "../../src/storage/types.ts";
 import { Failure } from "../../src/system/failure.ts";
+import { describeReadError } from "../../src/system/systemError.ts";
 import { VirtualTime } from "../client/virtual.ts";
 
 test.each([
@@ -23,6 +25,25 @@ test.each([
 ])("A command that throws %s ends with that message and the status %i", (error, status) => {
   const { kind, message } = toFailure(error);
   expect([EXIT_BY_KIND[kind], message]).toEqual([status, "why"]);
+});
+
+test("An error is reported as it is, although two resources then fail to close", () => {
+  const failToClose = (first: Error): unknown => {
+    try {
+      using resources = new DisposableStack();
+      for (const name of ["one", "two"]) resources.defer(() => expect.unreachable(`${name} does not close`));
+      throw first;
+    } catch (error) {
+      return error;
+    }
+  };
+  const locked = new StorageError("LOCKED", "lock", "why");
+  expect(toFailure(failToClose(locked))).toMatchObject({ kind: "unavailable", message: "why" });
+  expect(toStorageError(failToClose(locked), "lock", "lock")).toBe(locked);
+  const denied = Object.assign(new Error("denied"), { code: "EACCES", syscall: "open" });
+  expect(() => throwWriteError("a", failToClose(denied))).toThrow("a cannot be written: permission denied");
+  expect(describeReadError("a", failToClose(denied))).toBe("a cannot be read: permission denied");
+  expect(describeReadError("a", failToClose(new Error("why")))).toBe("a cannot be read: why");
 });
 
 test("An unexpected error counts as a bug", () => {

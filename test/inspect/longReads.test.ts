@@ -56,7 +56,7 @@ test("A search holds no log after it has recomputed the newest receipts", async 
   const dir = copy("lagging");
   cpSync(join(root, "short", "state.db"), join(dir, "state.db"));
   const [listHeld, source] = [openAsNode(dir), openChainSource(dir, {})];
-  onTestFinished(() => source.close());
+  onTestFinished(() => source[Symbol.dispose]());
   const { transactions } = await source.searchTransactions({ limit: 1 });
   expect([transactions, listHeld()]).toMatchObject([[{ height: 20, receipt: { ok: true } }], []]);
 });
@@ -64,7 +64,7 @@ test("A search holds no log after it has recomputed the newest receipts", async 
 test("The proof of a past state holds no log while it replays blocks", async () => {
   const dir = copy("proving");
   const [listHeld, source] = [openAsNode(dir), openChainSource(dir, {})];
-  onTestFinished(() => source.close());
+  onTestFinished(() => source[Symbol.dispose]());
   let held;
   const history = await openNodeHistory(source, {}, async () => (held = listHeld()));
   expect(listHeld()).toEqual(["state.db"]);

@@ -73,37 +73,29 @@ export class TransactionIds {
 /** Yields the irreversible blocks of a stopped node, from height 1. */
 export function* readIrreversibleBlocks(dir: string): Generator<Block, void, undefined> {
   replayJournalIfPossible(dir);
-  const reader = ChainReader.open(dir);
-  try {
-    const height = reader.readMeta().irreversible?.height ?? 0;
-    for (let at = 1; at <= height; at++) {
-      const stored = reader.readBlockAt(at);
-      if (stored === undefined) throw new Error(`${dir}: block ${at} is missing`);
-      const block = assembleBlock(stored.header, stored.signature, stored.body);
-      if (!block.ok) throw new Error(`${dir}: block ${at}: ${block.error.code}`);
-      yield block.value;
-    }
-  } finally {
-    reader.close();
+  using reader = ChainReader.open(dir);
+  const height = reader.readMeta().irreversible?.height ?? 0;
+  for (let at = 1; at <= height; at++) {
+    const stored = reader.readBlockAt(at);
+    if (stored === undefined) throw new Error(`${dir}: block ${at} is missing`);
+    const block = assembleBlock(stored.header, stored.signature, stored.body);
+    if (!block.ok) throw new Error(`${dir}: block ${at}: ${block.error.code}`);
+    yield block.value;
   }
 }
 
 export function hashState(dir: string): StoppedNode["state"] {
-  const reader = StateReader.open(dir);
-  try {
-    const hash = createHash("sha256");
-    let start: Uint8Array = new Uint8Array(0);
-    for (;;) {
-      const rows = reader.range(start, undefined, 10_000, false);
-      for (const { key, value } of rows) hash.update(`${key.length} ${value.length} `).update(key).update(value);
-      const last = rows.at(-1);
-      if (rows.length < 10_000 || last === undefined) break;
-      start = Buffer.concat([last.key, Buffer.of(0)]);
-    }
-    return { height: reader.readAppliedBlock()?.height ?? -1, digest: hash.digest("hex") };
-  } finally {
-    reader.close();
+  using reader = StateReader.open(dir);
+  const hash = createHash("sha256");
+  let start: Uint8Array = new Uint8Array(0);
+  for (;;) {
+    const rows = reader.range(start, undefined, 10_000, false);
+    for (const { key, value } of rows) hash.update(`${key.length} ${value.length} `).update(key).update(value);
+    const last = rows.at(-1);
+    if (rows.length < 10_000 || last === undefined) break;
+    start = Buffer.concat([last.key, Buffer.of(0)]);
   }
+  return { height: reader.readAppliedBlock()?.height ?? -1, digest: hash.digest("hex") };
 }
 
 /** Lists the differences between the nodes' chains and states. */

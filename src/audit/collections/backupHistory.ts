@@ -28,35 +28,30 @@ export async function withBackupHistory<T>(
     const { last } = await prepareRestore(backup, wanted, false);
     return replayUntilDamage({ ...wanted, ...last }, dir);
   };
-  const dir = makeLockedScratchDir("cairn-prove-");
-  let restored: ChainDirectory | undefined;
-  try {
-    createChainDatabase(dir, { chainId: genesis.chainId });
-    await replayBackup(log, dir);
-    restored = ChainDirectory.openDatabases(dir, genesis, application);
-    const [source, firstHeight] = [createDirectorySource(restored), restored.firstHeight()];
-    const newest = await openNodeHistory(source, { genesis, code: { application } }, ({ height, id }, onEnd) =>
-      replayBackup({ ...log, to: height, trusted: { height, id }, onEnd }),
-    );
-    return await use({
-      ...newest,
-      async readTime(height) {
-        if (height >= firstHeight) return newest.readTime(height);
-        if (findBlockFile(backup, height) !== undefined) return readBlock(backup, height).block.header.time;
-        return backup.manifest.parts.findLast((part) => part.height < height)?.time ?? 0;
-      },
-      async proveBlock(height) {
-        if (height >= firstHeight) return newest.proveBlock(height);
-        const certified = (await newest.proveBlock(newest.certifiedHeight)) as BlockProof;
-        const header = toBase64Url(readBlock(backup, height).block.headerBytes);
-        const historyPath = computeHistoryPath(backup, height, certified.height).map((hash) => toHex(hash));
-        return { ...certified, height, header, historyPath };
-      },
-    });
-  } finally {
-    restored?.close();
-    removeScratchDir(dir);
-  }
+  using cleanup = new DisposableStack();
+  const dir = cleanup.adopt(makeLockedScratchDir("cairn-prove-"), removeScratchDir);
+  createChainDatabase(dir, { chainId: genesis.chainId });
+  await replayBackup(log, dir);
+  using restored = ChainDirectory.openDatabases(dir, genesis, application);
+  const [source, firstHeight] = [createDirectorySource(restored), restored.firstHeight()];
+  const newest = await openNodeHistory(source, { genesis, code: { application } }, ({ height, id }, onEnd) =>
+    replayBackup({ ...log, to: height, trusted: { height, id }, onEnd }),
+  );
+  return await use({
+    ...newest,
+    async readTime(height) {
+      if (height >= firstHeight) return newest.readTime(height);
+      if (findBlockFile(backup, height) !== undefined) return readBlock(backup, height).block.header.time;
+      return backup.manifest.parts.findLast((part) => part.height < height)?.time ?? 0;
+    },
+    async proveBlock(height) {
+      if (height >= firstHeight) return newest.proveBlock(height);
+      const certified = (await newest.proveBlock(newest.certifiedHeight)) as BlockProof;
+      const header = toBase64Url(readBlock(backup, height).block.headerBytes);
+      const historyPath = computeHistoryPath(backup, height, certified.height).map((hash) => toHex(hash));
+      return { ...certified, height, header, historyPath };
+    },
+  });
 }
 
 /** Reads a block, with the roots of the complete subtrees over the blocks below it, largest first. */

@@ -36,15 +36,11 @@ export async function withCollectionFile<T>(
   known: unknown,
   use: (head: ProofHead, readPages: ReadPages) => Promise<T>,
 ): Promise<T> {
-  const lines = parseLines(file);
-  try {
-    const first = lines.next();
-    if (first.done) throw new InvalidProof("", "the file is empty");
-    const head = await checkHead(first.value.value, genesis, known);
-    return await use(head, (onPage) => checkPages(lines, head, onPage));
-  } finally {
-    lines.return();
-  }
+  using lines = parseLines(file);
+  const first = lines.next();
+  if (first.done) throw new InvalidProof("", "the file is empty");
+  const head = await checkHead(first.value.value, genesis, known);
+  return await use(head, (onPage) => checkPages(lines, head, onPage));
 }
 
 async function checkPages(

@@ -27,10 +27,9 @@ import type { Flags } from "./commands.ts";
 import { requireSameChain } from "../../inspect/source/chainSource.ts";
 
 export async function backupCreateCommand(where: string, folder: string, flags: Flags["create"]): Promise<ExitStatus> {
-  let source: BackupSource | undefined;
   const stale = new StaleResponseTracker();
   try {
-    source = isUrlArgument(where)
+    using source = isUrlArgument(where)
       ? await openHttpBackupSource(where, flags.token, stale.onStale)
       : await openBackupSource(where);
     const trusted = withTrustedGenesis(source, flags.genesis);
@@ -46,8 +45,6 @@ export async function backupCreateCommand(where: string, folder: string, flags: 
     return status;
   } catch (error) {
     throw toBackupFailure(error, where, folder);
-  } finally {
-    source?.close();
   }
 }
 

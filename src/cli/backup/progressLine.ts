@@ -11,18 +11,17 @@ export type ShowProgress = (textOf: (seconds: number) => string, atOnce?: boolea
 
 /** Runs work that shows its progress on standard error, if that is a terminal. The line is erased at the end. */
 export async function withProgress<T>(work: (show: ShowProgress) => Promise<T>): Promise<T> {
-  const { show, erase } = openProgressLine();
-  try {
-    return await work(show);
-  } finally {
-    erase();
-  }
+  using line = openProgressLine();
+  return await work(line.show);
 }
 
-/** Opens the line of {@link withProgress} for synchronous work, which must erase it. */
-export function openProgressLine(): { readonly show: ShowProgress; readonly erase: () => void } {
+/** Opens the line of {@link withProgress} for synchronous work, which must erase it or dispose of it. */
+export function openProgressLine(): { readonly show: ShowProgress; readonly erase: () => void } & Disposable {
   const started = performance.now();
   let shownAt = Number.NEGATIVE_INFINITY;
+  const erase = (): void => {
+    if (Number.isFinite(shownAt)) process.stderr.write("\r\x1b[K");
+  };
   return {
     show: (textOf, atOnce = false) => {
       if (!process.stderr.isTTY || (!atOnce && performance.now() < shownAt + REDRAW_INTERVAL_MS)) return;
@@ -31,20 +30,15 @@ export function openProgressLine(): { readonly show: ShowProgress; readonly eras
       const text = textOf((shownAt - started) / 1000).slice(0, (process.stderr.columns || 80) - 1);
       process.stderr.write(`\r${text}\x1b[K`);
     },
-    erase: () => {
-      if (Number.isFinite(shownAt)) process.stderr.write("\r\x1b[K");
-    },
+    erase,
+    [Symbol.dispose]: erase,
   };
 }
 
 /** Runs synchronous work that checks a state, and shows the bytes that it reports. */
 export function withStateProgress<T>(work: (onRead: (bytes: number) => void) => T): T {
-  const { show, erase } = openProgressLine();
-  try {
-    return work((bytes) => show(() => formatStateProgress("checking", bytes)));
-  } finally {
-    erase();
-  }
+  using line = openProgressLine();
+  return work((bytes) => line.show(() => formatStateProgress("checking", bytes)));
 }
 
 export function formatStateProgress(doing: "checking" | "copying" | "writing", bytes: number): string {

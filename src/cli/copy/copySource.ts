@@ -13,16 +13,13 @@ export async function withCopySource<T>(source: string, use: (chain: StoredChain
   if (!existsSync(source))
     throw new Failure("unavailable", `--from ${source}: there is no such backup, snapshot file or node's directory`);
   const scratch = isNodeDirectory(source) ? undefined : makeLockedScratchDir("cairn-copy-");
-  let chain: StoredChain | undefined;
-  try {
-    const dir = scratch === undefined ? source : join(scratch, "node");
-    if (scratch !== undefined) await restore(source, dir);
-    return await use((chain = openStoredChain(dir, scratch !== undefined)));
-  } finally {
-    chain?.state.endRead();
-    chain?.state.close();
-    if (scratch !== undefined) removeScratchDir(scratch);
-  }
+  using cleanup = new DisposableStack();
+  if (scratch !== undefined) cleanup.adopt(scratch, removeScratchDir);
+  const dir = scratch === undefined ? source : join(scratch, "node");
+  if (scratch !== undefined) await restore(source, dir);
+  const chain = openStoredChain(dir, scratch !== undefined);
+  cleanup.use(chain.state);
+  return await use(chain);
 }
 
 async function restore(source: string, dir: string): Promise<void> {

@@ -65,10 +65,12 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
     ? loadPackedApplication(stored)
     : openInstalledCode(name, chain.module, dir).loadByHash(code, decided.application);
   if (!inForce.ok) printError(`cairn: the code in force is missing, so nothing is compared with it: ${inForce.error}`);
-  const { show, erase } = openProgressLine();
+  using progress = openProgressLine();
   const reportProgress = ({ phase, collection = "", done, total }: TrialStep): void =>
-    show(() => toPrintable(`trying the code: ${phase} ${collection} ${done}${total > 0 ? ` of ${total}` : ""}`));
-  const copies: TrialState[] = [];
+    progress.show(() =>
+      toPrintable(`trying the code: ${phase} ${collection} ${done}${total > 0 ? ` of ${total}` : ""}`),
+    );
+  using copies = new DisposableStack();
   const plan = {
     packed: packed.code,
     height,
@@ -79,16 +81,11 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
     hasRun: chain.codes.includes(packed.code),
     listsAll,
   };
-  try {
-    const loadInForce = () => unwrapOrFail(inForce);
-    const makeCopy = () => copies[copies.push(new TrialState(chain.state, height)) - 1] as TrialState;
-    // Only a node knows with which source files it has started.
-    const mayBeEdited = () => code === undefined;
-    const setting = { genesis: toGenesis(genesis), application, loadInForce, mayBeEdited, makeCopy, reportProgress };
-    // The standard output belongs to the report.
-    return redirectConsole(printError, () => runTrial(plan, setting));
-  } finally {
-    erase();
-    for (const copy of copies) copy.close();
-  }
+  const loadInForce = () => unwrapOrFail(inForce);
+  const makeCopy = () => copies.use(new TrialState(chain.state, height));
+  // Only a node knows with which source files it has started.
+  const mayBeEdited = () => code === undefined;
+  const setting = { genesis: toGenesis(genesis), application, loadInForce, mayBeEdited, makeCopy, reportProgress };
+  // The standard output belongs to the report.
+  return redirectConsole(printError, () => runTrial(plan, setting));
 }

@@ -123,14 +123,10 @@ const NAMED_MISFITS_MAX = 100;
 
 /** Warns of the entries that a small initial state gives, and that do not fit their schemas. */
 export function checkInlineState(application: Application, initialState: unknown, rules: number): void {
-  const state = new GenesisStateBuilder();
-  try {
-    warnOfMisfits(application, state, rules, () =>
-      application.initialize(initialState, state, application.version, rules),
-    );
-  } finally {
-    state.close();
-  }
+  using state = new GenesisStateBuilder();
+  warnOfMisfits(application, state, rules, () =>
+    application.initialize(initialState, state, application.version, rules),
+  );
 }
 
 /**
@@ -159,23 +155,23 @@ export function writeStateFile(
   application: Application,
   { file, mode, rules, checker }: StateFileOptions,
 ): StateFile {
-  const state = new GenesisStateBuilder();
-  const { show, erase } = openProgressLine();
+  using state = new GenesisStateBuilder();
+  using progress = openProgressLine();
   let place = given.name;
   try {
     let isEmpty = true;
     for (const { value, line } of given.kind === "whole" ? [{ value: given.value }] : given.readChunks()) {
       place = line === undefined ? given.name : `${given.name}, line ${line}`;
-      show(() => `reading ${place}`);
+      progress.show(() => `reading ${place}`);
       if (given.kind === "pieces" && application.name === "kv")
         assertNoDuplicateKeys(given, state, { value, line: line ?? 1 });
       application.initialize(value, state, application.version, rules);
       isEmpty = false;
     }
     if (isEmpty) throw new Failure("invalid", `${given.name} has no entries; leave --initial-state out`);
-    erase();
+    progress.erase();
     warnOfMisfits(checker, state, rules);
-    return state.write(file, mode, (bytes) => show(() => formatStateProgress("writing", bytes)));
+    return state.write(file, mode, (bytes) => progress.show(() => formatStateProgress("writing", bytes)));
   } catch (error) {
     if (error instanceof Failure || isSystemError(error)) throwWriteError(file, error);
     if (getSystemErrorCode(error)?.startsWith("SQLITE_")) {
@@ -188,9 +184,6 @@ export function writeStateFile(
     const isTooLarge = error instanceof Stopped && error.code === "TOO_MUCH_MEMORY";
     const remedy = given.kind === "whole" ? USE_JSONL_HINT : "make the line shorter";
     throw new Failure("invalid", `${place}: ${getErrorMessage(error)}${isTooLarge ? `; ${remedy}` : ""}`);
-  } finally {
-    erase();
-    state.close();
   }
 }
 

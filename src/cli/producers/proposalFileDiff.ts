@@ -115,14 +115,10 @@ async function compareWithStoredProducerSet(
 ): Promise<ProposalComparison | undefined> {
   const { ChainDirectory } = await import("../../inspect/chainDirectory.ts");
   try {
-    const chain = ChainDirectory.open(dir);
-    try {
-      const [sets, state] = [chain.getNextProducerSets(), { get: (key: string) => chain.read(fromBinaryString(key)) }];
-      const versions = getVersionsInForce(sets, getInitialVersions(genesis), state);
-      return compareWithConfiguration(sets.current, chain.listProducers(), genesis, proposal, versions);
-    } finally {
-      chain.close();
-    }
+    using chain = ChainDirectory.open(dir);
+    const [sets, state] = [chain.getNextProducerSets(), { get: (key: string) => chain.read(fromBinaryString(key)) }];
+    const versions = getVersionsInForce(sets, getInitialVersions(genesis), state);
+    return compareWithConfiguration(sets.current, chain.listProducers(), genesis, proposal, versions);
   } catch (error) {
     if (error instanceof StorageError) return undefined;
     throw error;

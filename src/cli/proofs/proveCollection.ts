@@ -12,7 +12,7 @@ import {
   type ReportProgress,
 } from "../../audit/collections/nodeHistory.ts";
 import { MANIFEST_FILE } from "../../backup/backupFolder.ts";
-import { type BackupSource, openBackupSource } from "../../backup/backupSource.ts";
+import { openBackupSource } from "../../backup/backupSource.ts";
 import { readBackup } from "../../backup/replayBackup.ts";
 import { getGenesisStatePath } from "../../directory/genesisStateFile.ts";
 import { loadChainCode } from "../../inspect/source/chainCode.ts";
@@ -74,24 +74,20 @@ async function withHistory<T>(
       withBackupHistory(backup, openBackupLog(backup, flags), use),
     );
   const onStale = createStaleNodeWarner();
-  const source = openChainSource(where, { ...flags, onStale });
-  let files: BackupSource | undefined;
-  try {
-    files = await (isUrlArgument(where) ? openHttpBackupSource(where, flags.token, onStale) : openBackupSource(where));
-    const genesis = await loadGenesis(source, flags.genesis);
-    const code = await loadChainCode(source, genesis, flags.application);
-    if (!code.ok)
-      throw new Failure(
-        "unavailable",
-        "the node does not give the application as isolated code: name it with --application, or use a node's directory",
-      );
-    const chain = { genesis, code: code.value };
-    const firstState = files.firstState ?? (flags.genesis && getGenesisStatePath(flags.genesis));
-    return await use(
-      await openNodeHistory(source, chain, createNodeReplay(source, { ...files, firstState }, chain, report)),
+  using source = openChainSource(where, { ...flags, onStale });
+  using files = await (isUrlArgument(where)
+    ? openHttpBackupSource(where, flags.token, onStale)
+    : openBackupSource(where));
+  const genesis = await loadGenesis(source, flags.genesis);
+  const code = await loadChainCode(source, genesis, flags.application);
+  if (!code.ok)
+    throw new Failure(
+      "unavailable",
+      "the node does not give the application as isolated code: name it with --application, or use a node's directory",
     );
-  } finally {
-    files?.close();
-    source.close();
-  }
+  const chain = { genesis, code: code.value };
+  const firstState = files.firstState ?? (flags.genesis && getGenesisStatePath(flags.genesis));
+  return await use(
+    await openNodeHistory(source, chain, createNodeReplay(source, { ...files, firstState }, chain, report)),
+  );
 }

@@ -31,10 +31,6 @@ export function findStoredMisfit(dir: string, isNew: boolean): string | undefine
     application.initialize(toGenesis(genesis).initialState, state, application.version, RULES_VERSION);
     return check(state);
   }
-  const reader = StateReader.open(dir);
-  try {
-    return check(toCoreStateReader(reader));
-  } finally {
-    reader.close();
-  }
+  using reader = StateReader.open(dir);
+  return check(toCoreStateReader(reader));
 }

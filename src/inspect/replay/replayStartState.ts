@@ -96,31 +96,23 @@ export async function withReplayStartState<T>(
 }
 
 function readSnapshotAnchor(dir: string, genesis: Genesis, { signers, height }: SignedSnapshotVerifier): ReplayAnchor {
-  const chain = ChainReader.open(dir, genesis.chainId);
-  try {
-    const firstHeight = chain.readFirstHeight() ?? 1;
-    const ids = chain.readIdsFrom(firstHeight, height - firstHeight).map((id) => fromTrustedHex(id));
-    const [block] = readBlocks(dir, height, height);
-    return {
-      block: block as Block,
-      frontier: extendPrunedIdsSummary(readPrunedIdsSummary(chain) as PrunedIdsSummary, ids).frontier,
-      producerSets: decodeStoredProducerSets(chain.file, genesis, chain.readProducerSets()),
-      certifiedHeight: height,
-      signers: signers.map(({ key }) => key),
-      checks: [{ kind: "snapshot", from: height, to: height }],
-      readRecentBlocks: () => readBlocks(dir, firstHeight, height),
-    };
-  } finally {
-    chain.close();
-  }
+  using chain = ChainReader.open(dir, genesis.chainId);
+  const firstHeight = chain.readFirstHeight() ?? 1;
+  const ids = chain.readIdsFrom(firstHeight, height - firstHeight).map((id) => fromTrustedHex(id));
+  const [block] = readBlocks(dir, height, height);
+  return {
+    block: block as Block,
+    frontier: extendPrunedIdsSummary(readPrunedIdsSummary(chain) as PrunedIdsSummary, ids).frontier,
+    producerSets: decodeStoredProducerSets(chain.file, genesis, chain.readProducerSets()),
+    certifiedHeight: height,
+    signers: signers.map(({ key }) => key),
+    checks: [{ kind: "snapshot", from: height, to: height }],
+    readRecentBlocks: () => readBlocks(dir, firstHeight, height),
+  };
 }
 
 function* readBlocks(dir: string, from: number, to: number): Generator<Block, void, undefined> {
-  const chain = ChainReader.open(dir);
-  try {
-    for (let height = from; height <= to; height++)
-      yield decodeStoredBlock(chain.file, chain.readBlockAt(height) as StoredBlock);
-  } finally {
-    chain.close();
-  }
+  using chain = ChainReader.open(dir);
+  for (let height = from; height <= to; height++)
+    yield decodeStoredBlock(chain.file, chain.readBlockAt(height) as StoredBlock);
 }

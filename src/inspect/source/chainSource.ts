@@ -86,7 +86,7 @@ export interface ChainSummary {
 export type ProofSubject =
   { readonly kind: "tx" | "block"; readonly id: string } | { readonly kind: "key"; readonly range: KeyRange };
 
-export interface ChainSource {
+export interface ChainSource extends Disposable {
   /** The node's directory; absent for a node over HTTP. */
   readonly directory?: ChainDirectory;
   getSummary(): Promise<ChainSummary>;
@@ -131,7 +131,6 @@ export interface ChainSource {
   listEvidence(): Promise<readonly ProducerEvidence[]>;
   /** Returns all available proofs of producer changes, unverified. */
   listProducerChangeProofs(): Promise<readonly ProducersProof[]>;
-  close(): void;
 }
 
 /** Returns the genesis of a source, or that of a trusted file, which must be of the same chain. */
@@ -276,7 +275,7 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
       });
       return unwrapOrFail(proofs, "refused");
     },
-    close: () => chain.close(),
+    [Symbol.dispose]: () => chain.close(),
   };
 }
 
@@ -403,7 +402,7 @@ export function createHttpSource(client: CairnClient): ChainSource {
     },
     listEvidence: async () => (await callRoute(client, evidenceRoute, {})).evidence,
     listProducerChangeProofs: () => fetchProducerChangeProofs(client),
-    close() {},
+    [Symbol.dispose]() {},
   };
 }
 

@@ -69,7 +69,7 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
   });
   const admission = createGenesisPeerAdmission(options);
   const init = buildInitMessage(options);
-  const layer: LinkLayer = await LinkLayer.start(
+  await using layer: LinkLayer = await LinkLayer.start(
     {
       privateKeySeed: key.seed,
       listen: config.p2p.listen,
@@ -97,29 +97,25 @@ async function fetchCode(options: StartOptions, code: string, isHere: () => bool
       onRefused: () => undefined,
     },
   );
-  try {
-    for (const address of config.p2p.peers) layer.setDialTarget(address);
-    for (const each of genesis.producers)
-      if (each.key !== key.publicKey && each.address !== "") layer.setDialTarget(each.address, each.key);
-    while (!isHere()) {
-      onProgress?.(
-        `fetches the application code ${code.slice(0, 12)} from its peers${describeLinks(layer, options)}`,
-        true,
-      );
-      admission.tick();
-      exchange.tick();
-      // Redial and accept any key, because all producers may have rotated their keys since the genesis.
-      for (const { reason, address } of layer.listConnectFailures())
-        if (reason === "otherKey") layer.dialWithAnyKey(address);
-      const file = await Promise.race([arrived.promise, sleep(GOSSIP_TICK_MS)]);
-      if (file === undefined) continue;
-      const packed = decodePackedFile(file);
-      if (!packed.ok)
-        throw new StartError("UNKNOWN_APPLICATION", `the file of code ${code} is unusable: ${packed.error}`);
-      writeCode(dir, packed.value.isIsolated ? "installed" : "received", packed.value);
-    }
-  } finally {
-    await layer.stop();
+  for (const address of config.p2p.peers) layer.setDialTarget(address);
+  for (const each of genesis.producers)
+    if (each.key !== key.publicKey && each.address !== "") layer.setDialTarget(each.address, each.key);
+  while (!isHere()) {
+    onProgress?.(
+      `fetches the application code ${code.slice(0, 12)} from its peers${describeLinks(layer, options)}`,
+      true,
+    );
+    admission.tick();
+    exchange.tick();
+    // Redial and accept any key, because all producers may have rotated their keys since the genesis.
+    for (const { reason, address } of layer.listConnectFailures())
+      if (reason === "otherKey") layer.dialWithAnyKey(address);
+    const file = await Promise.race([arrived.promise, sleep(GOSSIP_TICK_MS)]);
+    if (file === undefined) continue;
+    const packed = decodePackedFile(file);
+    if (!packed.ok)
+      throw new StartError("UNKNOWN_APPLICATION", `the file of code ${code} is unusable: ${packed.error}`);
+    writeCode(dir, packed.value.isIsolated ? "installed" : "received", packed.value);
   }
 }
 

@@ -150,6 +150,10 @@ export class NodeDatabases {
     }
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   #onStateApplied(height: number): void {
     const waiting = this.#waiters;
     if (waiting.length === 0) return this.#events.onStateApplied?.(height);

@@ -72,26 +72,22 @@ async function buildStateFromSnapshot(source: StateSource, onRead?: OnStateRead)
  * covers them.
  */
 function findUsableSnapshot(dir: string, genesis: Genesis, hasFirstState: boolean): number | undefined {
-  const chain = ChainReader.open(dir, genesis.chainId);
-  try {
-    const { firstHeight = 1, irreversible } = chain.readMeta();
-    if (irreversible === undefined) return undefined;
-    if (firstHeight === 1 && hasFirstState && listMissingCode(dir, genesis).length === 0) return undefined;
-    const isUsable = (height: number): boolean =>
-      height <= irreversible.height && readSnapshotFirstHeight(getSnapshotPath(dir, height)) >= firstHeight;
-    const found = listSnapshotHeights(dir).findLast(isUsable);
-    if (found !== undefined || firstHeight === 1) return found;
-    const [state, what] = [getStateDbPath(dir), `the blocks below ${firstHeight}, and a snapshot in their place`];
-    const remedy =
-      'A follower starts again in an empty directory, from a backup or from other nodes; a producer: docs/guides/recovery.md, "A lost disk"';
-    throw new StorageError(
-      "CANNOT_OPEN",
-      state,
-      `${state} is gone, and this node lacks the data to rebuild it: ${what}. ${remedy}`,
-    );
-  } finally {
-    chain.close();
-  }
+  using chain = ChainReader.open(dir, genesis.chainId);
+  const { firstHeight = 1, irreversible } = chain.readMeta();
+  if (irreversible === undefined) return undefined;
+  if (firstHeight === 1 && hasFirstState && listMissingCode(dir, genesis).length === 0) return undefined;
+  const isUsable = (height: number): boolean =>
+    height <= irreversible.height && readSnapshotFirstHeight(getSnapshotPath(dir, height)) >= firstHeight;
+  const found = listSnapshotHeights(dir).findLast(isUsable);
+  if (found !== undefined || firstHeight === 1) return found;
+  const [state, what] = [getStateDbPath(dir), `the blocks below ${firstHeight}, and a snapshot in their place`];
+  const remedy =
+    'A follower starts again in an empty directory, from a backup or from other nodes; a producer: docs/guides/recovery.md, "A lost disk"';
+  throw new StorageError(
+    "CANNOT_OPEN",
+    state,
+    `${state} is gone, and this node lacks the data to rebuild it: ${what}. ${remedy}`,
+  );
 }
 
 function readSnapshotFirstHeight(snapshot: string): number {

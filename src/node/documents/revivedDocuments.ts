@@ -25,12 +25,8 @@ export class RevivedDocuments {
 
   /** Saves the last erasures in the index of an earlier chain, before a store replaces it. Throws a system error. */
   saveErasuresOf(chainId: string): void {
-    const index = new DocumentFileIndex(this.#folder, chainId, "read");
-    try {
-      this.#ids.add(index.listNewestErased(STORED_SET_MAX));
-    } finally {
-      index.close();
-    }
+    using index = new DocumentFileIndex(this.#folder, chainId, "read");
+    this.#ids.add(index.listNewestErased(STORED_SET_MAX));
   }
 
   /** Forgets the documents that are erased or unknown in a state. Throws a system error. */

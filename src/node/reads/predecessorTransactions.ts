@@ -8,7 +8,6 @@
  *
  *     id (16 bytes: nobody finds two with the same) | height (6) | index (4) | chain (2) | place of its receipt (4)
  */
-import { closeSync, openSync } from "node:fs";
 import { join } from "node:path";
 import type { ContinuedChain, Genesis } from "../../../chain/genesis.ts";
 import { SNAPSHOT_PART_BYTES } from "../../../chain/snapshot.ts";
@@ -19,6 +18,7 @@ import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";
+import { openDescriptor } from "../../system/descriptor.ts";
 
 /**
  * Prefix that marks the value as a table of earlier transactions. A value without it is the chain's producer record,
@@ -200,27 +200,23 @@ export class PredecessorTransactions {
    */
   static open(dir: string, { state }: ContinuedChain): PredecessorTransactions | undefined {
     const path = join(dir, FIRST_STATE_FILE);
-    const file = StoredSnapshot.open(path);
-    try {
-      if (file.root.root !== state.root) throw new Error("it is not the state that genesis.json names");
-      // The first chunk holds a length-prefixed header (the anchor), then the lengths of the first key and of its
-      // value, then that key, which is empty.
-      const part = Buffer.from(file.readPart(0) ?? []);
-      const lengthsAt = LENGTH_BYTES + part.readUInt32BE(0);
-      const [keyLength, valueLength] = [part.readUInt32BE(lengthsAt), part.readUInt32BE(lengthsAt + LENGTH_BYTES)];
-      const valueAt = lengthsAt + 2 * LENGTH_BYTES;
-      const headAt = valueAt + VALUE_PREFIX.length + LENGTH_BYTES;
-      if (keyLength > 0 || !part.subarray(valueAt, headAt - LENGTH_BYTES).equals(VALUE_PREFIX)) return undefined;
-      const recordsAt = headAt + part.readUInt32BE(headAt - LENGTH_BYTES);
-      const head = earlierTransactionsMessage.decode(part.subarray(headAt, recordsAt));
-      if (!head.ok) throw new Error(head.error.detail);
-      const end = valueAt + valueLength;
-      for (let index = 1; index * SNAPSHOT_PART_BYTES < end; index++)
-        if (file.readPart(index) === undefined) throw new Error(`part ${index} is damaged`);
-      return new PredecessorTransactions(path, head.value, recordsAt, end);
-    } finally {
-      file.close();
-    }
+    using file = StoredSnapshot.open(path);
+    if (file.root.root !== state.root) throw new Error("it is not the state that genesis.json names");
+    // The first chunk holds a length-prefixed header (the anchor), then the lengths of the first key and of its
+    // value, then that key, which is empty.
+    const part = Buffer.from(file.readPart(0) ?? []);
+    const lengthsAt = LENGTH_BYTES + part.readUInt32BE(0);
+    const [keyLength, valueLength] = [part.readUInt32BE(lengthsAt), part.readUInt32BE(lengthsAt + LENGTH_BYTES)];
+    const valueAt = lengthsAt + 2 * LENGTH_BYTES;
+    const headAt = valueAt + VALUE_PREFIX.length + LENGTH_BYTES;
+    if (keyLength > 0 || !part.subarray(valueAt, headAt - LENGTH_BYTES).equals(VALUE_PREFIX)) return undefined;
+    const recordsAt = headAt + part.readUInt32BE(headAt - LENGTH_BYTES);
+    const head = earlierTransactionsMessage.decode(part.subarray(headAt, recordsAt));
+    if (!head.ok) throw new Error(head.error.detail);
+    const end = valueAt + valueLength;
+    for (let index = 1; index * SNAPSHOT_PART_BYTES < end; index++)
+      if (file.readPart(index) === undefined) throw new Error(`part ${index} is damaged`);
+    return new PredecessorTransactions(path, head.value, recordsAt, end);
   }
 
   get since(): number {
@@ -272,12 +268,8 @@ export class PredecessorTransactions {
   }
 
   #read<T>(work: (at: ReadBytes) => T): T {
-    const descriptor = openSync(this.#file, "r");
-    try {
-      return work((position, length) => Buffer.from(readAt(descriptor, position, length)));
-    } finally {
-      closeSync(descriptor);
-    }
+    using opened = openDescriptor(this.#file, "r");
+    return work((position, length) => Buffer.from(readAt(opened.fd, position, length)));
   }
 }
 

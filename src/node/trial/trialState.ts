@@ -68,6 +68,10 @@ export class TrialState {
     this.#overlay.close();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   /** Counts the keys with a prefix in the state before the trial. */
   countStoredKeys(prefix: string): number {
     const [start, end] = [fromBinaryString(prefix), fromBinaryString(`${prefix}\xff`)];

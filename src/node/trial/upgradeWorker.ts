@@ -55,23 +55,17 @@ function tryUpgrade(task: UpgradeTask): UpgradeReport {
     };
   // Mark state.db as open, so that this thread does not read the file outside SQLite (see `fileCheck`).
   markOpen(getStateDbPath(dir));
-  const database = StateReader.open(dir, file.chainId, SCAN_CACHE_BYTES);
-  const copies: TrialState[] = [];
-  try {
-    const applied = beginReadAtHeight(database, height);
-    const loadInForce = (): Application => {
-      const inForce = installed.loadByHash(task.configuration.code, task.decided.application);
-      if (!inForce.ok) throw new Error(inForce.error);
-      return inForce.value;
-    };
-    const makeCopy = (): TrialState => copies[copies.push(new TrialState(database, applied)) - 1] as TrialState;
-    const setting = { genesis: toGenesis(file), application: application.value, loadInForce, makeCopy, reportProgress };
-    return runTrial({ ...task, height: applied }, { ...setting, mayBeEdited: () => findEditedFile() !== undefined });
-  } finally {
-    for (const copy of copies) copy.close();
-    database.endRead();
-    database.close();
-  }
+  using database = StateReader.open(dir, file.chainId, SCAN_CACHE_BYTES);
+  using copies = new DisposableStack();
+  const applied = beginReadAtHeight(database, height);
+  const loadInForce = (): Application => {
+    const inForce = installed.loadByHash(task.configuration.code, task.decided.application);
+    if (!inForce.ok) throw new Error(inForce.error);
+    return inForce.value;
+  };
+  const makeCopy = (): TrialState => copies.use(new TrialState(database, applied));
+  const setting = { genesis: toGenesis(file), application: application.value, loadInForce, makeCopy, reportProgress };
+  return runTrial({ ...task, height: applied }, { ...setting, mayBeEdited: () => findEditedFile() !== undefined });
 }
 
 /** Opens a read transaction once state.db has reached a height, or after a timeout. @returns the height of the state */

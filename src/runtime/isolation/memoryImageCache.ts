@@ -5,12 +5,10 @@
  */
 import { createHash, randomUUID } from "node:crypto";
 import {
-  closeSync,
   constants,
   fstatSync,
   lstatSync,
   mkdirSync,
-  openSync,
   readdirSync,
   renameSync,
   rmSync,
@@ -22,6 +20,7 @@ import { join } from "node:path";
 import { deserialize, serialize } from "node:v8";
 import { FILE_MODES } from "../../system/ownership.ts";
 import { readBytes } from "../../system/textFile.ts";
+import { openDescriptor } from "../../system/descriptor.ts";
 
 /** Maximum size of all cached files. The least recently used ones are deleted first. */
 const CACHE_MAX_BYTES = 128 * 1024 * 1024;
@@ -98,12 +97,8 @@ export class MemoryImageCache {
  * Reads a file that only this user can write. The descriptor is checked, because others may replace a parent folder.
  */
 function readPrivateFile(file: string): Buffer | undefined {
-  const descriptor = openSync(file, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
-  try {
-    return isWritableOnlyByUser(fstatSync(descriptor)) ? readBytes(descriptor, CACHE_MAX_BYTES) : undefined;
-  } finally {
-    closeSync(descriptor);
-  }
+  using opened = openDescriptor(file, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
+  return isWritableOnlyByUser(fstatSync(opened.fd)) ? readBytes(opened.fd, CACHE_MAX_BYTES) : undefined;
 }
 
 /** Whether only this user can change a file or folder. */

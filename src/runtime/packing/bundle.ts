@@ -143,7 +143,7 @@ async function bundlePackages(
     load: (id) => stubs.get(id),
   };
   const unresolved: string[] = [];
-  const bundler = await rolldown({
+  await using bundler = await rolldown({
     input: Object.fromEntries([...entries].map(([file, name]) => [name, inputOf(file, name)])),
     cwd: folder,
     platform: "node",
@@ -162,32 +162,28 @@ async function bundlePackages(
       if (code === "UNRESOLVED_IMPORT") unresolved.push(message);
     },
   });
-  try {
-    const { output } = await bundler.generate({
-      format: "esm",
-      minify: false,
-      // Preserve the execution order; otherwise modules that several entry points share would run before all others.
-      strictExecutionOrder: entries.size > 1,
-      keepNames: true, // a receipt may contain the name of an error's class
-      comments: { legal: true, annotation: false, jsdoc: false },
-      banner: ({ moduleIds }) =>
-        `// Bundled from ${
-          [...packages]
-            .filter((each) => moduleIds.some((id) => id.startsWith(`${each}/`)))
-            .sort()
-            .join(", ") || "the bundler's helpers"
-        }`,
-      entryFileNames: "[name].js",
-      chunkFileNames: "shared-[hash].js",
-    });
-    if (unresolved.length > 0) throw new Error(unresolved.sort().join("\n"));
-    const modules = output.flatMap((each) =>
-      each.type === "chunk" ? { path: `${PACKAGES}/${each.fileName}`, imports: {}, text: each.code } : [],
-    );
-    return { modules: modules.sort((a, b) => (a.path < b.path ? -1 : 1)), packages: [...packages].sort() };
-  } finally {
-    await bundler.close();
-  }
+  const { output } = await bundler.generate({
+    format: "esm",
+    minify: false,
+    // Preserve the execution order; otherwise modules that several entry points share would run before all others.
+    strictExecutionOrder: entries.size > 1,
+    keepNames: true, // a receipt may contain the name of an error's class
+    comments: { legal: true, annotation: false, jsdoc: false },
+    banner: ({ moduleIds }) =>
+      `// Bundled from ${
+        [...packages]
+          .filter((each) => moduleIds.some((id) => id.startsWith(`${each}/`)))
+          .sort()
+          .join(", ") || "the bundler's helpers"
+      }`,
+    entryFileNames: "[name].js",
+    chunkFileNames: "shared-[hash].js",
+  });
+  if (unresolved.length > 0) throw new Error(unresolved.sort().join("\n"));
+  const modules = output.flatMap((each) =>
+    each.type === "chunk" ? { path: `${PACKAGES}/${each.fileName}`, imports: {}, text: each.code } : [],
+  );
+  return { modules: modules.sort((a, b) => (a.path < b.path ? -1 : 1)), packages: [...packages].sort() };
 }
 
 /** Writes an ES module that exports the members of a CommonJS file by name, as Node does. */

@@ -211,7 +211,7 @@ async function bundleModules(
   options: InputOptions = {},
 ): Promise<PackedModule[]> {
   const { rolldown } = await import("rolldown");
-  const build = await rolldown({
+  await using build = await rolldown({
     ...options,
     input: Object.fromEntries(parts.map(({ name, path }) => [name, resolveLibraryFile(path)])),
     platform: "neutral",
@@ -222,19 +222,15 @@ async function bundleModules(
       if (code === "UNRESOLVED_IMPORT") throw new Error(message);
     },
   });
-  try {
-    const { output } = await build.generate({
-      format: "esm",
-      comments: { legal: true, annotation: false, jsdoc: false },
-      entryFileNames: "[name].js",
-      chunkFileNames: "cairn-ledger/shared-[hash].js",
-    });
-    return output
-      .flatMap((each) =>
-        each.type === "chunk" ? { path: posix.join("node_modules", each.fileName), imports: {}, text: each.code } : [],
-      )
-      .sort((a, b) => (a.path < b.path ? -1 : 1));
-  } finally {
-    await build.close();
-  }
+  const { output } = await build.generate({
+    format: "esm",
+    comments: { legal: true, annotation: false, jsdoc: false },
+    entryFileNames: "[name].js",
+    chunkFileNames: "cairn-ledger/shared-[hash].js",
+  });
+  return output
+    .flatMap((each) =>
+      each.type === "chunk" ? { path: posix.join("node_modules", each.fileName), imports: {}, text: each.code } : [],
+    )
+    .sort((a, b) => (a.path < b.path ? -1 : 1));
 }

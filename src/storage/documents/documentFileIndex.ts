@@ -92,6 +92,10 @@ export class DocumentFileIndex {
     this.#statements.clear();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   readCursors(organisations: readonly string[]): Map<string, number> {
     const rows = this.#select<{ organisation: string; change: number }>("SELECT * FROM cursors");
     const cursors = new Map(rows.map(({ organisation, change }) => [organisation, change]));

@@ -234,14 +234,10 @@ export class EncryptedFileStore {
 export async function writeFileChunk(path: string, piece: number, data: Uint8Array): Promise<void> {
   await mkdir(dirname(path), NEW_FOLDER);
   if (piece === 0) return writeFile(path + HASH_LIST_SUFFIX, data, { mode: FILE_MODES.ownerOnly, flush: true });
-  const handle = await open(path, constants.O_WRONLY | constants.O_CREAT, FILE_MODES.ownerOnly);
-  try {
-    for (let at = 0; at < data.length;)
-      at += (await handle.write(data, at, data.length - at, (piece - 1) * PART_BYTES + at)).bytesWritten;
-    if (piece % SYNC_EVERY_PARTS === 0) await handle.datasync();
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, constants.O_WRONLY | constants.O_CREAT, FILE_MODES.ownerOnly);
+  for (let at = 0; at < data.length;)
+    at += (await handle.write(data, at, data.length - at, (piece - 1) * PART_BYTES + at)).bytesWritten;
+  if (piece % SYNC_EVERY_PARTS === 0) await handle.datasync();
 }
 
 /**
@@ -250,13 +246,9 @@ export async function writeFileChunk(path: string, piece: number, data: Uint8Arr
  */
 export async function checkLengthAndSync(file: FileReference, path: string, list?: Uint8Array): Promise<void> {
   if (list !== undefined && countFileParts(file.bytes) > 1) await writeFileChunk(path, 0, list);
-  const handle = await open(path, "r+");
-  try {
-    if ((await handle.stat()).size !== file.bytes) throw new Error(`${path} is incomplete`);
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, "r+");
+  if ((await handle.stat()).size !== file.bytes) throw new Error(`${path} is incomplete`);
+  await handle.sync();
 }
 
 /** Moves a file with its hash list, and syncs the directories. A missing list is rebuilt at the next read. */
@@ -289,12 +281,8 @@ export function listNames(folder: string): string[] {
 export async function readPart(path: string, { bytes }: FileReference, part: number): Promise<Uint8Array> {
   const at = (part - 1) * PART_BYTES;
   const data = Buffer.allocUnsafeSlow(Math.min(PART_BYTES, bytes - at));
-  const handle = await open(path, "r");
-  try {
-    return data.subarray(0, (await handle.read(data, 0, data.length, at)).bytesRead);
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, "r");
+  return data.subarray(0, (await handle.read(data, 0, data.length, at)).bytesRead);
 }
 
 /**

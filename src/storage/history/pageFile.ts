@@ -4,7 +4,7 @@
  * length, the header has the first height (8 bytes), the number of blocks, and the compressed and the uncompressed size
  * (4 bytes each), all little-endian.
  */
-import { closeSync, existsSync, fstatSync, openSync, readdirSync } from "node:fs";
+import { existsSync, fstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { HeightRange } from "../../../chain/history/heightRanges.ts";
 import {
@@ -16,6 +16,7 @@ import {
 import { compress, decompress } from "../../system/zstd.ts";
 import { readAt } from "../storedSnapshot.ts";
 import { StorageError } from "../types.ts";
+import { openDescriptor } from "../../system/descriptor.ts";
 
 export const PAGE_FILE_SUFFIX = ".pages";
 /** Folder in a node's directory with the files of old blocks that the backfill copies. */
@@ -65,34 +66,26 @@ export function packPage(page: HistoryPage): Buffer {
  * of a damaged file.
  */
 export function* listPages(file: string): Generator<PageLocation, void, undefined> {
-  const descriptor = openSync(file, "r");
-  try {
-    const { size } = fstatSync(descriptor);
-    for (let at = 0; at < size;) {
-      const place = decodeHead(Buffer.from(readAt(descriptor, at, HEAD_BYTES)), at + HEAD_BYTES);
-      if (place === undefined || place.offset + place.packedBytes > size)
-        throw new StorageError("DAMAGED", file, `${file} is damaged: no whole page begins at byte ${at}`);
-      yield place;
-      at = place.offset + place.packedBytes;
-    }
-  } finally {
-    closeSync(descriptor);
+  using opened = openDescriptor(file, "r");
+  const { size } = fstatSync(opened.fd);
+  for (let at = 0; at < size;) {
+    const place = decodeHead(Buffer.from(readAt(opened.fd, at, HEAD_BYTES)), at + HEAD_BYTES);
+    if (place === undefined || place.offset + place.packedBytes > size)
+      throw new StorageError("DAMAGED", file, `${file} is damaged: no whole page begins at byte ${at}`);
+    yield place;
+    at = place.offset + place.packedBytes;
   }
 }
 
 /** Reads and decompresses a page of blocks, without verifying them. Throws DAMAGED or a system error. */
 export function readPage(file: string, { from, to, offset, packedBytes, plainBytes }: PageLocation): HistoryPage {
-  const descriptor = openSync(file, "r");
-  try {
-    const plain = decompress(readAt(descriptor, offset, packedBytes), plainBytes);
-    const page = plain && historyPageMessage.decode(plain);
-    if (page?.ok === true && page.value.frontier.size === from && page.value.entries.length === to - from + 1)
-      return page.value;
-    const message = `${file} is damaged: the page with blocks ${from} to ${to} cannot be unpacked`;
-    throw new StorageError("DAMAGED", file, message, { height: from });
-  } finally {
-    closeSync(descriptor);
-  }
+  using opened = openDescriptor(file, "r");
+  const plain = decompress(readAt(opened.fd, offset, packedBytes), plainBytes);
+  const page = plain && historyPageMessage.decode(plain);
+  if (page?.ok === true && page.value.frontier.size === from && page.value.entries.length === to - from + 1)
+    return page.value;
+  const message = `${file} is damaged: the page with blocks ${from} to ${to} cannot be unpacked`;
+  throw new StorageError("DAMAGED", file, message, { height: from });
 }
 
 function decodeHead(head: Buffer, offset: number): PageLocation | undefined {

@@ -44,14 +44,13 @@ it("a node tells its first block, and proves the blocks that it has", async () =
 });
 
 it("cairn inspect names the first block, and says so when an older one is asked for", async () => {
-  const source = openChainSource(dir);
+  using source = openChainSource(dir);
   const gone = (height: number) => `block ${height} is not kept here any more; the first is ${FIRST}. Ask another node`;
   await expect(source.findBlock("5")).rejects.toThrow(gone(5));
   await expect(source.listBlocks(1, 5).next()).rejects.toThrow(gone(1));
   await expect(source.exportBlocks(0, 5).next()).rejects.toThrow(gone(0));
   expect([await source.getFirstHeight(), await source.findBlock("9999")]).toEqual([FIRST, undefined]);
   expect(await source.findBlock("0")).toMatchObject({ height: 0 });
-  source.close();
 });
 
 it("a transaction of a deleted block may be in the chain, and one that never came is provably absent", async () => {
