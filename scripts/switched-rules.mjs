@@ -18,7 +18,7 @@ const edits = new Map();
 for (const [rule, { code }] of Object.entries(RULES))
   for (const name of code)
     for (const { file, find, replace } of SWITCHED_CODE[name])
-      edits.set(file, [...(edits.get(file) ?? []), { rule, name, find, replace }]);
+      edits.getOrInsert(file, []).push({ rule, name, find, replace });
 
 export const switchedRules = {
   name: "switched-rules",
@@ -44,9 +44,8 @@ function withSwitches(code, changes, file) {
       continue;
     }
     const { start, end, type } = bodyAround(code, at, at + find.length, file);
-    const body = bodies.get(start) ?? { end, isBlock: type === "BlockStatement", variants: new Map() };
+    const body = bodies.getOrInsert(start, { end, isBlock: type === "BlockStatement", variants: new Map() });
     const before = body.variants.get(rule) ?? code.slice(start, end);
-    bodies.set(start, body);
     body.variants.set(rule, replaceOnce(before, find, replace, file));
   }
   let text = code;

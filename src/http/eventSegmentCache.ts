@@ -79,11 +79,7 @@ export class EventSegmentCache {
    */
   acquire(first: number, topic: Topic, reader: SegmentReader): Promise<SegmentText> {
     const key = toSegmentKey(first, topic);
-    let segment = this.#segments.get(key);
-    if (segment === undefined) {
-      segment = { readers: new Set(), bytes: 0, text: undefined };
-      this.#segments.set(key, segment);
-    }
+    const segment = this.#segments.getOrInsertComputed(key, () => ({ readers: new Set(), bytes: 0, text: undefined }));
     segment.readers.add(reader);
     segment.text ??= this.#buildSegment(key, segment, first, topic);
     return segment.text;

@@ -56,9 +56,8 @@ export class IndexVerifier {
       for (let at = 0; at < words.length; at += WORDS_PER_ENTRY) {
         this.#stored.add(words[at]!, words[at + 1]!, words[at + 2]!, words[at + 3]!);
       }
-      const segment = segments.get(page.segment) ?? { found: 0, entries: page.entries };
+      const segment = segments.getOrInsert(page.segment, { found: 0, entries: page.entries });
       segment.found += words.length / WORDS_PER_ENTRY;
-      segments.set(page.segment, segment);
     });
     this.height = range.to;
     this.from = range.from;

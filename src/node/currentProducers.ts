@@ -216,7 +216,7 @@ export class CurrentProducers {
     for (const { key, address } of entries)
       if (address !== "" && (key === this.#self || !byAddress.has(address))) byAddress.set(address, key);
     const wanted = new Map<PeerKey, string>();
-    for (const [address, key] of byAddress) if (key !== this.#self && !wanted.has(key)) wanted.set(key, address);
+    for (const [address, key] of byAddress) if (key !== this.#self) wanted.getOrInsert(key, address);
     for (const [key, address] of this.#dialed) {
       if (wanted.get(key) !== address && !keep.includes(address)) targets.removeDialTarget(address);
     }

@@ -63,7 +63,7 @@ export class ProducerHistory {
     const record = readProducerSetRecord(this.#source.read(EMPTY_BYTES, "irreversible"));
     const producers = [];
     const joinedAt = new Map<string, number>();
-    for (const { from, members } of sets) for (const key of members) if (!joinedAt.has(key)) joinedAt.set(key, from);
+    for (const { from, members } of sets) for (const key of members) joinedAt.getOrInsert(key, from);
     for (const [key, joined] of joinedAt) {
       producers.push({
         key,
@@ -100,8 +100,7 @@ export class ProducerHistory {
    * latest producer change.
    */
   #findNameInBlocks(key: string, joined: number): Promise<string> {
-    const name = this.#namesByKey.get(key) ?? this.#scanBlocksForName(key, joined);
-    this.#namesByKey.set(key, name);
+    const name = this.#namesByKey.getOrInsertComputed(key, () => this.#scanBlocksForName(key, joined));
     name.catch(() => this.#namesByKey.delete(key));
     return name;
   }

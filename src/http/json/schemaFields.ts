@@ -15,8 +15,7 @@ const listed = new WeakMap<object, Described>();
 
 export function listSchemaFields(schemas: Readonly<Record<string, unknown>> | undefined): Described {
   if (schemas === undefined) return {};
-  if (!listed.has(schemas)) listed.set(schemas, describeCollections(schemas));
-  return listed.get(schemas) as Described;
+  return listed.getOrInsertComputed(schemas, () => describeCollections(schemas));
 }
 
 /** Leaves out a schema that names no fields, such as one whose library gives no JSON Schema. */

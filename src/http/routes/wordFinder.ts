@@ -42,11 +42,7 @@ function buildTrie(words: readonly string[]): TrieNode {
   const root = make();
   for (const word of words) {
     let prefix = root;
-    for (let at = 0; at < word.length; at++) {
-      const longer = prefix.longer.get(word.charCodeAt(at)) ?? make();
-      prefix.longer.set(word.charCodeAt(at), longer);
-      prefix = longer;
-    }
+    for (let at = 0; at < word.length; at++) prefix = prefix.longer.getOrInsertComputed(word.charCodeAt(at), make);
     prefix.isWord = true;
   }
   const byLength = [root];

@@ -115,7 +115,7 @@ const collectionsWithSchemas = new WeakMap<Application, readonly string[]>();
 
 /** Lists the collections that have a schema in the newest version of an application. */
 export function listCollectionsWithSchemas(application: Application): readonly string[] {
-  const names = collectionsWithSchemas.get(application) ?? Object.keys(application.describe?.().valueSchemas ?? {});
-  collectionsWithSchemas.set(application, names);
-  return names;
+  return collectionsWithSchemas.getOrInsertComputed(application, () =>
+    Object.keys(application.describe?.().valueSchemas ?? {}),
+  );
 }

@@ -60,14 +60,11 @@ function tolerate<T>(read: () => T, otherwise: T): T {
 }
 
 function describeOperations({ application, context }: Subject) {
-  let found = operationsBySubject.get(application);
-  if (found === undefined) {
+  return operationsBySubject.getOrInsertComputed(application, () => {
     const described = Object.entries(application.describe?.(context.version).operations ?? {});
     const read = (json: unknown) => ({ json: Object(json) as JsonSchema, declaration: toDeclaration(json) });
-    found = new Map(described.map(([name, json]) => [name, tolerate(() => read(json), read({}))]));
-    operationsBySubject.set(application, found);
-  }
-  return found;
+    return new Map(described.map(([name, json]) => [name, tolerate(() => read(json), read({}))]));
+  });
 }
 
 function checkInput(

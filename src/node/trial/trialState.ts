@@ -75,9 +75,7 @@ export class TrialState {
   /** Counts the keys with a prefix in the state before the trial. */
   countStoredKeys(prefix: string): number {
     const [start, end] = [fromBinaryString(prefix), fromBinaryString(`${prefix}\xff`)];
-    const count = this.#counts.get(prefix) ?? this.#database.countKeys(start, end);
-    this.#counts.set(prefix, count);
-    return count;
+    return this.#counts.getOrInsertComputed(prefix, () => this.#database.countKeys(start, end));
   }
 
   /** Counts the added, changed and deleted entries per collection. Keys of indexes and internal records are ignored. */
@@ -87,9 +85,7 @@ export class TrialState {
       const name = ENTRY_KEY_PATTERN.exec(key)?.[1];
       const change = name === undefined ? undefined : this.#findChange(key);
       if (name === undefined || change === undefined) continue;
-      const count = counts.get(name) ?? { added: 0, changed: 0, deleted: 0 };
-      counts.set(name, count);
-      count[change]++;
+      counts.getOrInsert(name, { added: 0, changed: 0, deleted: 0 })[change]++;
     }
     return [...counts].map(([name, count]) => ({ name, ...count }));
   }

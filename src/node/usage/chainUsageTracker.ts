@@ -105,7 +105,7 @@ export class ChainUsageTracker {
     const findIncluded = (key: PeerKey) =>
       (key === this.#self ? this.buildReport() : reports.get(key)?.report)?.included?.payers;
     const members = attributeStepsToMembers(leaders, findIncluded, [...names.keys()]);
-    for (const payer of [...names.keys(), ...outside.keys()]) members.set(payer, members.get(payer) ?? 0);
+    for (const payer of [...names.keys(), ...outside.keys()]) members.getOrInsert(payer, 0);
     const operations = this.#window.sum("operations", now);
     // Operations are only sampled, so scale their steps to match the exact total.
     const scale = sumSteps(leaders) / sumSteps(operations);

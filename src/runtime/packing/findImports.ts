@@ -42,7 +42,7 @@ export function findImports(entry: string, build: Build): Imports {
       if (!imported) throw resolver.explainMissing(specifier, file);
       recordLoadedFile(pathToFileURL(imported).href);
       imports.set(specifier, imported);
-      if (!isOwn(imported)) names.set(imported, [...(names.get(imported) ?? []), ...listImportedNames(statement)]);
+      if (!isOwn(imported)) names.getOrInsert(imported, []).push(...listImportedNames(statement));
     }
     return imports;
   });

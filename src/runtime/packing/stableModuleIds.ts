@@ -51,9 +51,8 @@ export function createStableIdPlugin(
       recordLoadedFile(pathToFileURL(file).href);
       const id = `${release}/${relative(root, file).split(sep).join("/")}`;
       const text = normalizeText(readLossyText(file));
-      const known = modules.get(id) ?? { file, text };
+      const known = modules.getOrInsert(id, { file, text });
       if (known.text !== text) throw new Error(`${file} and ${known.file} differ, and both are ${id}`);
-      modules.set(id, known);
       ids.set(file, id);
       return { ...found, id };
     },

@@ -37,7 +37,7 @@ export function readStoredTypes(files: readonly TypedSource[], sources: readonly
       if (node?.type !== "Property" || node.computed) continue;
       const scope: Scope = { source, sources, parameters: new Map(), open: [], budget: { nodes: NODES_MAX } };
       const [name, type] = [toNames(node.key).join(), readCollection(node.value, scope)];
-      if (type !== undefined) found.set(name, [...(found.get(name) ?? []), type]);
+      if (type !== undefined) found.getOrInsert(name, []).push(type);
     }
   }
   return toMembers(

@@ -247,8 +247,7 @@ export class DocumentFileIndex {
   }
 
   #prepare(sql: string): Database.Statement {
-    if (!this.#statements.has(sql)) this.#statements.set(sql, this.#connection!.prepare(sql));
-    return this.#statements.get(sql)!;
+    return this.#statements.getOrInsertComputed(sql, () => this.#connection!.prepare(sql));
   }
 }
 

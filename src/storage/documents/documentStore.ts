@@ -337,7 +337,7 @@ export class DocumentStore implements DocumentIndex {
     await this.#files.addOrganisation(organisation);
     await this.#files.markUsed();
     this.organisations.add(organisation);
-    if (!this.#cursors.has(organisation)) this.#cursors.set(organisation, 0);
+    this.#cursors.getOrInsert(organisation, 0);
   }
 
   #requireDiskSpace(bytes: number): void {

@@ -32,16 +32,14 @@ const sandboxedCache = { trusted: new WeakMap<object, Application>(), isolated: 
 export function loadSandboxedCopy(application: ApplicationWithCodes, { trusted = false }: RunOptions): Application {
   const key = getDefinitionSites(application) ?? application;
   const cache = trusted ? sandboxedCache.trusted : sandboxedCache.isolated;
-  let sandboxed = cache.get(key);
-  if (sandboxed === undefined) {
+  return cache.getOrInsertComputed(key, () => {
     const site = findDefinitionSite(application);
     const copy =
       site && !isTestFile(site) ? (trusted ? loadTrustedCopy : loadIsolatedCopy)(application, site) : undefined;
     if (copy === undefined && !trusted) warnNotSandboxed(application);
-    sandboxed = copy ?? withStepLimit(withoutClockOrRandomness(application));
-    cache.set(key, (sandboxed = withDeclaredFailureCodeCheck(sandboxed, application.codes)));
-  }
-  return sandboxed;
+    const sandboxed = copy ?? withStepLimit(withoutClockOrRandomness(application));
+    return withDeclaredFailureCodeCheck(sandboxed, application.codes);
+  });
 }
 
 /** Cache of the application instances that `cairn found` would run, keyed by the result of {@link loadSandboxedCopy}. */
@@ -51,9 +49,7 @@ const founderCopies = new WeakMap<Application, Application>();
 export function loadCopyForGenesisState(application: ApplicationWithCodes, options: RunOptions): Application {
   const [onNode, site] = [loadSandboxedCopy(application, options), findDefinitionSite(application)];
   if (options.trusted === true || site === undefined || isTestFile(site)) return onNode;
-  const founder = founderCopies.get(onNode) ?? loadIsolatedCopy(application, site, true) ?? onNode;
-  founderCopies.set(onNode, founder);
-  return founder;
+  return founderCopies.getOrInsertComputed(onNode, () => loadIsolatedCopy(application, site, true) ?? onNode);
 }
 
 /**
