@@ -1,11 +1,13 @@
 /** Prints command output as text or JSON, and handles errors of the output streams. */
+import { styleText } from "node:util";
 import { indentJson } from "../../base/indentedJson.ts";
 import { ignoreStreamErrors } from "../system/logOutput.ts";
 import { escapeKeepingColours } from "../system/displayText.ts";
 import { getSystemErrorCode, describeWriteError } from "../system/systemError.ts";
 import { EXIT, type ExitStatus } from "./error.ts";
 
-const COLOUR_CODES = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, cyan: 36 } as const;
+/** The styles whose codes `escapeKeepingColours` lets through. */
+type Style = "bold" | "dim" | "red" | "green" | "yellow" | "cyan";
 
 /** Prints to standard output, with control characters escaped. */
 export function print(text: string): void {
@@ -45,8 +47,8 @@ export function printError(text: string): void {
   process.stderr.write(`${escapeKeepingColours(text)}\n`);
 }
 
-export function colourize(name: keyof typeof COLOUR_CODES, text: string): string {
-  return process.stdout.isTTY && !process.env["NO_COLOR"] ? `\x1b[${COLOUR_CODES[name]}m${text}\x1b[0m` : text;
+export function colourize(style: Style, text: string): string {
+  return styleText(style, text);
 }
 
 /** Formats a table whose columns are as wide as their widest cell. Rows have as many cells as the head. */

@@ -8,7 +8,7 @@ const UNSAFE_IN_MULTILINE = new RegExp(`(?![\\n\\t])${UNSAFE_CHARACTERS.source}`
  * Matches one of Cairn's own colour codes, or an unsafe character. Other escape codes are not allowed, since they can
  * hide text.
  */
-const COLOUR_OR_UNSAFE = new RegExp(`\\x1b\\[(?:[012]|3[1236]|90)m|${UNSAFE_IN_MULTILINE.source}`, "gu");
+const COLOUR_OR_UNSAFE = new RegExp(`\\x1b\\[(?:[12]|22|3[12369]|90)m|${UNSAFE_IN_MULTILINE.source}`, "gu");
 
 /** Returns the text as one line, with each character that is unsafe for a terminal replaced by U+FFFD. */
 export function toPrintable(text: string): string {

@@ -5,6 +5,7 @@
  *     log.write("info", "raft", "became leader", { view: 7 });
  *     2026-01-01T00:00:00.000Z info  [raft] became leader view=7
  */
+import { styleText } from "node:util";
 import { pino } from "pino";
 import { LogOutput, type StandardStream } from "./logOutput.ts";
 import { escapeForSingleLine } from "./displayText.ts";
@@ -94,13 +95,12 @@ function toJsonValue(value: unknown): unknown {
   return typeof value === "bigint" ? String(value) : value;
 }
 
-const COLOURS: Record<string, string> = { debug: "\x1b[90m", info: "\x1b[32m", warn: "\x1b[33m", error: "\x1b[31m" };
-const COLOUR_RESET = "\x1b[0m";
+const COLOURS = { debug: "gray", info: "green", warn: "yellow", error: "red" } as const;
 
 function formatTextLine(json: string, colours: boolean): string {
   const { time, level, layer, message, ...fields } = JSON.parse(json) as Record<string, unknown>;
   const padded = String(level).padEnd(5);
-  const shown = colours ? `${COLOURS[String(level)] ?? ""}${padded}${COLOUR_RESET}` : padded;
+  const shown = colours ? styleText(COLOURS[level as keyof typeof COLOURS], padded, { validateStream: false }) : padded;
   let line = `${String(time)} ${shown} [${escapeForSingleLine(String(layer))}] ${escapeForSingleLine(String(message))}`;
   for (const [name, value] of Object.entries(fields)) line += ` ${name}=${formatFieldValue(value)}`;
   return `${line}\n`;

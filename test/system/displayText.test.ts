@@ -1,3 +1,4 @@
+import { styleText } from "node:util";
 import { expect, test } from "vitest";
 import { isPrintable } from "../../base/printable.ts";
 import {
@@ -28,7 +29,7 @@ test("JSON keeps its meaning when its harmful characters are escaped", () => {
 });
 
 test("Colours, tabs and ends of lines stay", () => {
-  const text = "\x1b[31mred\x1b[0m\tand\nmore";
+  const text = `${styleText(["bold", "red"], "red", { validateStream: false })}\tand\nmore`;
   expect(escapeKeepingColours(text)).toBe(text);
   expect(escapeKeepingColours("\x1b[2J\x1b]0;title\x07")).toBe("\\u001b[2J\\u001b]0;title\\u0007");
 });
