@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { armor, Encrypter, generateHybridIdentity, identityToRecipient } from "age-encryption";
 import { expect, it } from "vitest";
 import { z } from "zod";
@@ -44,6 +45,22 @@ it("A post-quantum identity opens what was sealed for its recipient", async () =
   const identity = await generateHybridIdentity();
   const hybrid = [{ name: "north", encryptionKey: await identityToRecipient(identity) }];
   expect((await unseal(await seal(hybrid, 7, { ...terms, to: [] }), identity)).value).toBe(7);
+});
+
+it("A value that release 0.8.0 sealed for the most recipients opens, and a new one has the same stanzas", async () => {
+  const stored = JSON.parse(readFileSync(new URL("largestSealed.json", import.meta.url), "utf8"));
+  expect(isSealed({ ...stored.sealed, to: [...stored.sealed.to, "another"] })).toBe(false);
+  expect((await unseal(stored.sealed, stored.identity)).value).toEqual({ price: 1200 });
+
+  const listStanzas = ({ age }) =>
+    new TextDecoder()
+      .decode(armor.decode(age))
+      .split("\n---")[0]
+      .match(/^-> .*/gm)
+      .map((line) => line.split(" "))
+      .map(([, type, ...args]) => ({ type, args: args.length }));
+  const sameKeys = stored.sealed.to.map((name) => ({ name, ...north }));
+  expect(listStanzas(await seal(sameKeys, 1, stored.sealed))).toEqual(listStanzas(stored.sealed));
 });
 
 it.each(SAVED_FORMS)("A file of identities opens a value when it is saved as %s", async (_, save) => {

@@ -5,7 +5,15 @@
  * Encryption uses the age format. This is a separate entry point, so that web pages without sealed values do not load
  * it.
  */
-import { armor, type Decrypter, Encrypter, generateX25519Identity, identityToRecipient, Stanza } from "age-encryption";
+import {
+  armor,
+  type Decrypter,
+  Encrypter,
+  generateX25519Identity,
+  identityToRecipient,
+  type Recipient,
+  Stanza,
+} from "age-encryption";
 import { utf8 } from "../../../base/bytes.ts";
 import { KEYS_STANZA, computeKeyTag } from "../../accounts/v2/encryptionKeys.ts";
 import {
@@ -103,9 +111,6 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   const organisations = "query" in keys ? await fetchEncryptionKeys(keys) : keys;
   const findKey = (name: string): string => organisations.find((each) => each.name === name)?.encryptionKey ?? "";
   const encrypter = new Encrypter();
-  encrypter.addRecipient({
-    wrapFileKey: () => [new Stanza([KEYS_STANZA, ...to.map(findKey).map(computeKeyTag)], new Uint8Array())],
-  });
   for (const name of to) {
     try {
       encrypter.addRecipient(findKey(name));
@@ -117,6 +122,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
       );
     }
   }
+  prependStanza(encrypter, new Stanza([KEYS_STANZA, ...to.map(findKey).map(computeKeyTag)], new Uint8Array()));
   const salt = newSalt();
   const json = utf8(JSON.stringify({ by, about, value, salt }));
   const padded = new Uint8Array(Math.ceil((json.length + 1) / PADDING_BYTES) * PADDING_BYTES).fill(0x20);
@@ -131,6 +137,16 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   const sealed = { by, about, to, hash: hashDisclosure(options, { value, salt }), age };
   if (!isSealed(sealed)) throw new SealError("INVALID_ARGUMENT", "about must be a text of at most 200 characters");
   return sealed;
+}
+
+/**
+ * Has the first recipient write a stanza before its own. A separate recipient for an unknown stanza would count as
+ * post-quantum, which age refuses to mix with X25519 keys. The library has its recipients only in a private member.
+ */
+function prependStanza(encrypter: Encrypter, stanza: Stanza): void {
+  const recipients = encrypter["recipients"] as [Recipient, ...Recipient[]];
+  const [first] = recipients;
+  recipients[0] = { wrapFileKey: async (fileKey) => [stanza, ...(await first.wrapFileKey(fileKey))] };
 }
 
 /**
