@@ -22,7 +22,7 @@ jobs:
       image: node:26-trixie
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # A test builds the previous release from the history.
           fetch-depth: 0
