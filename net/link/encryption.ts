@@ -5,11 +5,8 @@
  * - It gives the socket a list of pieces (length, ciphertext, tag), and @libp2p/tcp writes each piece with its own system
  *   call and TCP packet. Copying them into one buffer costs far less.
  * - After each message it reads the length of the next one, and only an exception tells it that none is there.
- * - It gives node:crypto the keys as bytes, which Node.js 24 recognizes by two more exceptions.
  */
-import { createSecretKey, type KeyObject } from "node:crypto";
 import { noise, type NoiseComponents } from "@chainsafe/libp2p-noise";
-import { asCrypto, defaultCrypto, nodeCrypto } from "@chainsafe/libp2p-noise/crypto";
 import type { ConnectionEncrypter, MessageStream } from "@libp2p/interface";
 
 /**
@@ -21,32 +18,11 @@ const LENGTH_BYTES = 2;
 /** Maximum length of a noise message, including its length field. A longer write contains several messages. */
 const MESSAGE_BYTES = LENGTH_BYTES + 65_535;
 
-/** Message size from which node:crypto encrypts faster than WebAssembly, and is used instead. */
-const NATIVE_CRYPTO_MIN_BYTES = 1_000;
-
 type CreateEncrypter<Components> = (components: Components) => ConnectionEncrypter;
 
 /** Makes an entry for libp2p's `connectionEncrypters`. */
 export function createFastNoise(): CreateEncrypter<NoiseComponents> {
-  const keys = new WeakMap<Uint8Array, KeyObject>();
-  const keyObject = (bytes: Uint8Array): Uint8Array => {
-    const key = keys.get(bytes) ?? createSecretKey(bytes);
-    keys.set(bytes, key);
-    // The cast is safe because the library only passes the key on to node:crypto.
-    return key as unknown as Uint8Array;
-  };
-  const crypto: typeof defaultCrypto = {
-    ...defaultCrypto,
-    chaCha20Poly1305Encrypt: (plain, nonce, ad, key) =>
-      plain.byteLength < NATIVE_CRYPTO_MIN_BYTES
-        ? asCrypto.chaCha20Poly1305Encrypt(plain, nonce, ad, key)
-        : nodeCrypto.chaCha20Poly1305Encrypt(plain, nonce, ad, keyObject(key)),
-    chaCha20Poly1305Decrypt: (cipher, nonce, ad, key, into) =>
-      cipher.byteLength < NATIVE_CRYPTO_MIN_BYTES
-        ? asCrypto.chaCha20Poly1305Decrypt(cipher, nonce, ad, key, into)
-        : nodeCrypto.chaCha20Poly1305Decrypt(cipher, nonce, ad, keyObject(key)),
-  };
-  return withSingleWrite(noise({ crypto }));
+  return withSingleWrite(noise());
 }
 
 /**

@@ -65,7 +65,7 @@ function recut(stream: AbstractMessageStream, random: Random): void {
 }
 
 /** Around the size at which the cipher changes, and around the longest message. */
-const SIZES = [1, 15, 983, 984, 999, 1_000, 1_200, 65_519, 65_520, 150_000];
+const SIZES = [1, 15, 1_183, 1_184, 1_199, 1_200, 65_519, 65_520, 150_000];
 
 test.each([
   ["dials", createFastNoise(), noise()],
