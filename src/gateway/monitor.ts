@@ -1,6 +1,6 @@
 /** The health and the metrics of a gateway. They need no token, and so show no more than names and counts. */
 import type { FastifyInstance } from "fastify";
-import { Counter, Gauge, Registry } from "prom-client";
+import { Counter, Gauge, Registry } from "@prometheus-io/client";
 import { STATUS } from "./answers.ts";
 import type { GatewayChain } from "./chain.ts";
 import type { Webhook } from "./webhook.ts";
@@ -36,7 +36,7 @@ export class GatewayMonitor {
         metric.reset();
         for (const webhook of webhooks) metric.inc({ webhook: webhook.name }, read(webhook));
       };
-      const metric: Counter | Gauge = new kind({
+      const metric: Counter<"webhook"> | Gauge<"webhook"> = new kind({
         name: `cairn_gateway_webhook_${name}`,
         help,
         labelNames: ["webhook"],

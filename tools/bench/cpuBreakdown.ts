@@ -24,7 +24,7 @@ const PURPOSE_BY_PATH: readonly (readonly [RegExp, Purpose])[] = [
     "crypto",
   ],
   [/\/src\/storage\/|\/src\/snapshot\/|\/node_modules\/better-sqlite3\//, "storage"],
-  [/\/src\/http\/|\/node_modules\/(@fastify|fastify|find-my-way|zod|pino|prom-client)|^node:_http/, "http"],
+  [/\/src\/http\/|\/node_modules\/(@fastify|fastify|find-my-way|zod|pino|@prometheus-io)|^node:_http/, "http"],
   [/\/net\/link\/|\/node_modules\//, "link"],
   [/\/net\/|\/consensus\//, "consensus"],
   [/\/chain\/|\/src\/(kv|application|runtime)\//, "chain"],

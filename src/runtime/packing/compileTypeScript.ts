@@ -2,7 +2,7 @@
  * Compiles TypeScript that is more than types, such as `enum`, with the bundler's compiler. A packed file has no source
  * maps, so the code and the comments return to the lines on which they were written.
  */
-import { createRequire, SourceMap, type SourceMapPayload } from "node:module";
+import { createRequire, SourceMap, type SourceMapPayload, type SourceMapping } from "node:module";
 import { stripVTControlCharacters } from "node:util";
 import { type Position, type Program, type Token, tokTypes } from "acorn";
 import type * as Compiler from "rolldown/utils";
@@ -21,8 +21,9 @@ export function compileTypeScript(source: string): string {
   if (fault !== undefined) throw toSyntaxError(fault.message, fault.loc);
   const sourceMap = new SourceMap(map as SourceMapPayload);
   const findOrigin = ({ line, column }: Position): Position => {
-    const entry = { originalLine: 0, originalColumn: 0, ...sourceMap.findEntry(line - 1, column) };
-    return { line: entry.originalLine + 1, column: entry.originalColumn };
+    // Text that the compiler has added may have no origin.
+    const { originalLine = 0, originalColumn = 0 }: Partial<SourceMapping> = sourceMap.findEntry(line - 1, column);
+    return { line: originalLine + 1, column: originalColumn };
   };
   const tokens: Token[] = [];
   try {

@@ -47,7 +47,7 @@ test("The browser bundles are small, and submit, read, stream and verify with no
     expect(light.length).toBeLessThan(142 * 1024);
     // The client of documents has age and the light client.
     const documents = readFileSync(join(dir, "documents.js"), "utf8");
-    expect(documents.length).toBeLessThan(273 * 1024);
+    expect(documents.length).toBeLessThan(250 * 1024);
     for (const each of [bundle, light, documents]) expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
     await network.startAll();
     await network.awaitLeader();

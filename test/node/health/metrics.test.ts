@@ -183,6 +183,13 @@ test("a blocked event loop shows in the metrics of its delay, and an idle one ha
   expect(await longest(), "A stopped node takes no samples.").toBe(0);
 });
 
+test("The Prometheus client starts no timer that wakes an idle node, and serves no metric without samples", async () => {
+  using setInterval = vi.spyOn(globalThis, "setInterval");
+  const { metrics } = make();
+  expect(setInterval.mock.calls.filter(([, ms]) => ms < 60_000)).toEqual([]);
+  expect(await metrics.registry.metrics()).not.toContain("eventloop_utilization");
+});
+
 test("all metrics of the alarm rules, the dashboard and the manual exist", async () => {
   const registries = [make().metrics.registry, new GatewayMonitor(undefined, []).registry];
   const there = registries.flatMap((registry) => registry.getMetricsAsArray()).map(({ name }) => name);
