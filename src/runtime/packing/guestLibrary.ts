@@ -174,9 +174,10 @@ async function bundleLibrary(parts: readonly LibraryModule[]): Promise<PackedMod
       return resolveLibraryFile("runtime/guest/definitionStacks");
     if (file === resolveLibraryFile("application/shortcuts")) return resolveLibraryFile("runtime/guest/shortcuts");
     if (replaced.has(file)) return resolveLibraryFile("runtime/guest/standIns");
-    return getPackageRelease(file)?.release.startsWith("tr46@") === true
-      ? resolveLibraryFile("runtime/guest/builtIns/hostNames")
-      : file;
+    const release = getPackageRelease(file)?.release ?? "";
+    if (release.startsWith("tr46@")) return resolveLibraryFile("runtime/guest/builtIns/hostNames");
+    if (release.startsWith("@exodus/bytes@")) return resolveLibraryFile("runtime/guest/builtIns/percentEncoding");
+    return file;
   };
   if (!parts.includes(CHAINS_MODULE)) return bundleModules(parts, replacement);
   const linkVerifier: Plugin = {

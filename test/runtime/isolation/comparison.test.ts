@@ -56,6 +56,7 @@ it("Built-ins that the runtime takes from Node.js give the same results as there
       "((decoder) => [0xe2, 0x82, 0xac].map((b) => decoder.decode(Uint8Array.of(b), { stream: true })))(new TextDecoder())",
       "['HTTPS://a:b@Käse.Example:443/x/../ä b?q=ü#f', 'http://0x7f.1/', 'mailto:a@b.c', 'http://[::1]:80'].map((u) => new URL(u).href)",
       "['a b', 'http://a b/', 'http://xn--/', '//a', 'http://a.b'].map((text) => URL.canParse(text))",
+      "['http://🧀:🧀@a/?', 'x:?'].map((u) => new URL(u + String.fromCharCode(...Array(300).keys()).replace('#', '\\ud800')).href)",
       "[String(new URLSearchParams({ a: 'ä b', c: '&' })), new URL('../c?d=1', 'http://a/b/').searchParams.get('d')]",
       "((c) => [c.map.get(1), +c.date, [...c.set], String(c.n), c.self === c, [...c.bytes]])(structuredClone(" +
         "((o) => (o.self = o))({ map: new Map([[1, [2]]]), date: new Date(5), set: new Set('ab'), n: 1n, bytes: Uint8Array.of(3) })))",
