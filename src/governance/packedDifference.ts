@@ -10,13 +10,14 @@ import { toJavaScript } from "../runtime/packing/guestLibrary.ts";
 import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";
 import { parseModule } from "../runtime/packing/syntax.ts";
 import { OPTIONAL_FIELDS_MODULE } from "../runtime/trusted/loadTrusted.ts";
-import { type DiffLine, diffLines } from "../system/lineDiff.ts";
+import { diffLines } from "../system/lineDiff.ts";
 
 export interface FileDifference {
   /** The paths in the two packed files; undefined in the one that lacks the file. */
   readonly from: string | undefined;
   readonly to: string | undefined;
-  readonly lines: readonly DiffLine[];
+  /** The hunks of a unified diff. */
+  readonly lines: readonly string[];
 }
 
 /** A package whose code differs. Its name and versions are what the packed files claim, in a comment. */
@@ -42,7 +43,7 @@ export const LIBRARY_NAME = "cairn-ledger";
 
 export function summarizeDifference(current: PackedContent, proposed: PackedContent): DifferenceSummary {
   const files = diffFiles(current, proposed).map(({ from, to, lines }) => {
-    const count = (sign: string): number => lines.filter(([mark]) => mark === sign).length;
+    const count = (sign: string): number => lines.filter((line) => line.startsWith(sign)).length;
     const change = from === undefined ? "added" : to === undefined ? "removed" : "changed";
     return { path: to ?? from ?? "", change, added: count("+"), removed: count("-") } as const;
   });
@@ -63,7 +64,7 @@ export function diffFiles(current: PackedContent, proposed: PackedContent): File
   const removed = [...before.values()].flatMap((from) => (after.has(from.path) ? [] : { from, to: undefined }));
   return [...changed, ...removed].flatMap(({ from, to }) => {
     const lines = diffLines(formatFile(current, from), formatFile(proposed, to));
-    return from && to && lines.every(([mark]) => mark === " ") ? [] : { from: from?.path, to: to?.path, lines };
+    return from && to && lines.length === 0 ? [] : { from: from?.path, to: to?.path, lines };
   });
 }
 

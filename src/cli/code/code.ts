@@ -9,7 +9,6 @@ import { diffFiles, summarizeDifference } from "../../governance/packedDifferenc
 import { installCode } from "../../governance/codeConsent.ts";
 import { fetchProposals } from "../../governance/publishedProposals.ts";
 import { normalizeHex } from "../../system/displayText.ts";
-import { formatHunks } from "../../system/lineDiff.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import type { ExitStatus } from "../error.ts";
@@ -34,7 +33,7 @@ export async function codeDiffCommand(old: string, next: string, flags: Flags["d
   const [before, after] = [await readFileOrHash(old, flags), await readFileOrHash(next, flags)];
   const [summary, files] = [summarizeDifference(before, after), diffFiles(before, after)];
   const [from, to] = [toPackedJson(old, before), toPackedJson(next, after)];
-  const hunks = files.map(({ lines }) => formatHunks(lines));
+  const hunks = files.map(({ lines }) => lines);
   const json = { from, to, ...summary, files: summary.files.map((each, at) => ({ ...each, diff: hunks[at] })) };
   return printResult(flags, json, () => {
     const sides = [

@@ -3,7 +3,6 @@ import { posix } from "node:path";
 import { type DifferenceSummary, type FileDifference, LIBRARY_NAME } from "../../governance/packedDifference.ts";
 import { TYPES_MODULE } from "../../runtime/packing/reviewLayout.ts";
 import { escapeForSingleLine, escapeMultiline, toPrintable } from "../../system/displayText.ts";
-import { formatHunks } from "../../system/lineDiff.ts";
 import { colourize, formatFields } from "../terminal.ts";
 
 export function formatDifferenceSummary({ files, packages }: DifferenceSummary): string[] {
@@ -40,7 +39,7 @@ function describePackageChange(name: string, from: readonly string[], to: readon
 /** Formats one file as a unified diff. */
 export function formatFileDifference({ from, to, lines }: FileDifference): string {
   const header = [`--- ${from ?? "/dev/null"}`, `+++ ${to ?? "/dev/null"}`];
-  const hunks = formatHunks(lines).map((line) => {
+  const hunks = lines.map((line) => {
     const text = escapeMultiline(line);
     if (line.startsWith(" ")) return text;
     return colourize(line.startsWith("-") ? "red" : line.startsWith("+") ? "green" : "cyan", text);
