@@ -1,6 +1,7 @@
 /** Vitest runs this before each test file. */
 import * as fc from "fast-check";
 import { afterAll, beforeEach } from "vitest";
+import "./fixtures/bundledThreads.ts";
 import "./fixtures/byteEquality.ts";
 import { startCpuTimer } from "./fixtures/cpuTime.ts";
 import { releaseResources } from "./fixtures/resources.ts";
