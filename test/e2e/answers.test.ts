@@ -4,11 +4,13 @@ import { TEST_SEED } from "../fixtures/seed.ts";
 import { drawPlan, listPlannedPairs, listPossiblePairs } from "../soak/answers/plan.ts";
 import { soak } from "../soak/soak.ts";
 
-const GATE = { seed: 1723, times: 4 };
+/** One seed has isolated code and idempotency keys, and the other the key-value application and proven reads. */
+const GATE_SEEDS = [3247, 1725];
 const RELEASE_RUNS = 36;
 
 test("The gate's seeds draw the actions after which an answer is hardest to give", () => {
-  const plans = Array.from({ length: GATE.times }, (_, index) => drawPlan(GATE.seed + index));
+  const plans = GATE_SEEDS.map(drawPlan);
+  expect(plans.map(({ application }) => application)).toEqual(["orders", "kv"]);
   expect(plans.flatMap(({ steps }) => steps.map(({ action }) => action))).toEqual(
     expect.arrayContaining(["upgrade", "go-back", "disconnect", "signer", "recover", "reset-time"]),
   );
@@ -25,9 +27,11 @@ test("The release check draws every pair of an entry point and an action, at whi
 });
 
 test("Every answer to a caller is true in a few fixed schedules", async () => {
-  const { figures, faults } = await soak("answers", { ...GATE, parallel: 3 });
-  expect(faults).toEqual([]);
-  expect(figures["done"]).toBeGreaterThan(100);
+  const reports = await Promise.all(GATE_SEEDS.map((seed) => soak("answers", { seed, times: 1 })));
+  for (const { figures, faults } of reports) {
+    expect(faults).toEqual([]);
+    expect(figures["done"]).toBeGreaterThan(100);
+  }
 }, 1_200_000);
 
 test("Every answer to a caller is true in fresh schedules", { tags: ["release"], timeout: 5_400_000 }, async () => {
