@@ -3,11 +3,11 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
-import { makeTarball, REPOSITORY, Shell } from "./user.ts";
+import { REPOSITORY, sharedTarball, Shell } from "./user.ts";
 
 const dir = scratchDirectory();
 const shell = new Shell(dir);
-await shell.run(`tar xzf '${await makeTarball()}'`);
+await shell.run(`tar xzf '${await sharedTarball()}'`);
 const root = join(dir, "package");
 const read = (file: string, from = root): string => readFileSync(join(from, file), "utf8");
 
