@@ -3,7 +3,9 @@ import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { CairnClient } from "../../src/client/index.ts";
-import { CAIRN, type NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
+import { type NodeProcess, poll } from "../../tools/network/processes.ts";
+import { start } from "../e2e/applications/builtNode.ts";
+import { runBuilt } from "../fixtures/builtPackage.ts";
 import { createDocumentClient } from "../soak/everything/documentClient.ts";
 import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
@@ -20,8 +22,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Rele
   // The backup and the audit are copied before any test continues them.
   cpSync(join(dir, "audit"), join(dir, "unchanged-audit"), { recursive: true });
   cpSync(join(dir, "backup"), join(dir, "unchanged"), { recursive: true });
-  const cairn = (line: string) =>
-    runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, withinMs: timeoutMs });
+  const cairn = (line: string) => runBuilt(line.split(" "), dir);
   const ids = JSON.parse(readFileSync(join(dir, "documents.json"), "utf8"));
 
   test("The pending upgrade has format 3 of packed files", () => {
@@ -47,15 +48,11 @@ describe.each(storedArchives().filter(([, kind]) => kind === "documents"))("Rele
   test("One producer alone commits nothing, so it shows the stored progress of the migration and the job", async () => {
     const copy = scratchDirectory();
     unpack(release, kind, copy);
-    const [node] = openConsortium(copy).nodes;
-    try {
-      await node.start();
-      expect((await node.fetchStatus()).migration).toBeDefined();
-      const { query } = new CairnClient(node.url, { onStale: () => undefined }).for("stock");
-      expect(await query.countProgress({})).not.toBeNull();
-    } finally {
-      await node.stop("SIGKILL");
-    }
+    const [{ node }] = openConsortium(copy).nodes;
+    const { api, url } = await start(node.dir);
+    expect(api.status().migration).toBeDefined();
+    const { query } = new CairnClient(url, { onStale: () => undefined }).for("stock");
+    expect(await query.countProgress({})).not.toBeNull();
   });
 
   test(

@@ -7,6 +7,7 @@ import { RULES_VERSION } from "../../chain/versions.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { LightClient } from "../../src/client/light/index.ts";
 import type { NetworkProcesses, NodeProcess } from "../../tools/network/processes.ts";
+import { embedNodes } from "../e2e/applications/builtNode.ts";
 import { changeProducers, entryOf } from "../soak/producerChanges.ts";
 import { BASE_PORT, readAnswers, storedArchives, unpackStored } from "./make.ts";
 import { answerOfBuilt } from "../fixtures/builtPackage.ts";
@@ -38,7 +39,9 @@ for (const [release, kind] of storedArchives().filter(([, kind]) => ["raft", "vs
     { tags: IN_GATE.includes(`${release} ${kind}`) ? [] : ["release"], timeout: 600_000 },
     async () => {
       const dir = scratchDirectory();
-      const network = unpackStored(release, kind, dir);
+      const stored = unpackStored(release, kind, dir);
+      // The command `cairn start` has the same code for all formats, so it starts only the oldest one.
+      const network = release === "0.1.0" ? stored : embedNodes(stored);
       const { irreversible, entries } = readAnswers(dir);
       try {
         await network.startAll();
