@@ -1,9 +1,13 @@
 /** The handle on each of a node's worker threads. */
 import { type ResourceLimits, Worker } from "node:worker_threads";
 
-/** Locates a thread's module from the URL of a module beside it, in the sources as well as in a build. */
+/**
+ * Locates a thread's module from the URL of a module beside it. In a build that is the thread's bundle, also for a
+ * program that embeds a node: a thread shares no modules, and one file loads faster.
+ */
 export function locateWorker(builtPath: `./${string}.js`, from: string): URL {
-  return new URL(from.endsWith(".ts") ? builtPath.replace(/js$/, "ts") : builtPath, from);
+  if (from.endsWith(".ts")) return new URL(builtPath.replace(/js$/, "ts"), from);
+  return new URL(`../../command/${builtPath}`, import.meta.url);
 }
 
 /** A worker that inherits no flags of the process, and whose uncaught error ends only itself. */
