@@ -1,6 +1,6 @@
 /** `.ci/run` leaves nothing out, and its last line and exit status say what happened. */
 import { spawnSync } from "node:child_process";
-import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { expect, test } from "vitest";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -30,8 +30,7 @@ function runCi(
 ) {
   const cwd = scratchDirectory();
   for (const path of [".ci", "test/modes.ts"]) cpSync(join(REPOSITORY, path), join(cwd, path), { recursive: true });
-  for (const folder of ["test/fixtures", "bin", "node_modules/.bin"]) mkdirSync(join(cwd, folder), { recursive: true });
-  symlinkSync(process.execPath, join(cwd, "node_modules/.bin/node"));
+  for (const folder of ["test/fixtures", "bin"]) mkdirSync(join(cwd, folder), { recursive: true });
   const files = {
     "bin/npm": NPM,
     ".ci/seeds": '#!/bin/bash\nnpm seeds "$@"',
