@@ -632,7 +632,8 @@ export interface Failure {
 }
 
 export type FailureArguments =
-  readonly [code: CodeWithMessage] | readonly [code: ErrorCode, message: string, details?: unknown];
+  | readonly [code: CodeWithMessage]
+  | readonly [code: ErrorCode, message: string, details?: unknown];
 
 export function createFailure(...[code, message, details]: FailureArguments): Failure {
   const { status, message: fixed = "" }: CodeDescription = ERRORS[code];

@@ -42,7 +42,9 @@ type CheckInput<Wanted, Given> = Given extends Wanted
 
 /** Takes anything if `Given` may be a `Wanted`. The last member only lets `tsc` infer `Given`, so errors name `Wanted`. */
 type CheckedInput<Wanted, Given> =
-  Wanted | IfPassed<CheckInput<Wanted, Given>> | ([Given] extends [never] ? Given : never);
+  | Wanted
+  | IfPassed<CheckInput<Wanted, Given>>
+  | ([Given] extends [never] ? Given : never);
 
 interface CheckedContext<Inputs> extends Omit<CallContext, "schedule" | "call"> {
   /** Schedules an operation to run at a time, in ms since the epoch. See {@link CallContext}. */

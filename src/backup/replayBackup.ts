@@ -44,7 +44,10 @@ const NAMED_FILES_MAX = 20;
 
 /** The state, the blocks, or the files of documents, that are checked so far, or the bytes read for a lost manifest. */
 export type ReplayProgress =
-  StateProgress | VerifiedCounts | { readonly files: number } | { readonly rebuiltBytes: number };
+  | StateProgress
+  | VerifiedCounts
+  | { readonly files: number }
+  | { readonly rebuiltBytes: number };
 
 export interface ReplayOutput {
   readonly warn: (message: string) => void;

@@ -32,7 +32,8 @@ export interface ReplayableLog {
   readonly firstState: string;
   /** A snapshot that producers have signed, if the log begins with one. */
   readonly base?:
-    { readonly height: number; readonly bytes: AsyncIterable<Uint8Array>; readonly file?: string } | undefined;
+    | { readonly height: number; readonly bytes: AsyncIterable<Uint8Array>; readonly file?: string }
+    | undefined;
   /**
    * The Merkle frontier of earlier blocks, and the producer sets, needed if the first block follows neither the genesis
    * nor the snapshot. Only blocks above a snapshot are then executed. The producer sets default to the snapshot's.

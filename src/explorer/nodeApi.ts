@@ -94,7 +94,8 @@ async function send(request: string, init: RequestInit): Promise<unknown> {
   }
   if (request === "/v1/status") staleReason = response.headers.get("cairn-stale");
   const body = (await response.json().catch(() => undefined)) as
-    { readonly error?: { code?: string; message?: string } } | undefined;
+    | { readonly error?: { code?: string; message?: string } }
+    | undefined;
   if (response.ok && body !== undefined) return body;
   throw new NodeError(String(body?.error?.message ?? `status ${response.status}`), body?.error?.code, response.status);
 }

@@ -181,6 +181,8 @@ export interface StateProgress {
 
 /** The state's entries that are compared so far, the database whose integrity check begins, or the search for damage. */
 type StoreProgress =
-  { readonly comparedRows: number } | { readonly checksFile: string } | { readonly scannedHeight: number };
+  | { readonly comparedRows: number }
+  | { readonly checksFile: string }
+  | { readonly scannedHeight: number };
 
 export type OnProgress = (progress: Progress | StateProgress | StoreProgress) => void;

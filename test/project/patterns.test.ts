@@ -39,7 +39,7 @@ test.each(Object.entries(PATTERNS))("Each pattern in %s matches a file", { tags:
   expect(findFiles(ofSources, ["dist", ".cache"])).not.toEqual([]);
 });
 
-test("Prettier checks every folder of sources", { tags: ["slow"] }, async () => {
+test("No ignore file hides a folder of sources from the formatters", { tags: ["slow"] }, async () => {
   const ignorePath = [".gitignore", ".prettierignore"].map((file) => join(REPOSITORY, file));
   const sources = findFiles("{base,bin,chain,consensus,net,scripts,src,test,tools}/**/*.{ts,js,mjs}");
   const byFolder = new Map(sources.map((file) => [join(file, ".."), file]));

@@ -4,7 +4,12 @@
  */
 
 export type Value =
-  number | string | boolean | readonly number[] | readonly string[] | readonly (readonly [number, number])[];
+  | number
+  | string
+  | boolean
+  | readonly number[]
+  | readonly string[]
+  | readonly (readonly [number, number])[];
 
 export interface Codec<T extends Value = Value> {
   /** Description of a valid text, for error messages. */

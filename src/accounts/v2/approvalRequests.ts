@@ -89,7 +89,8 @@ export interface WaitingRequest extends Pick<
  * code would revive also has the fields of a waiting one, with `blockedBy`.
  */
 export type RequestView =
-  WaitingRequest | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number });
+  | WaitingRequest
+  | (Omit<EndedRequest, "endHeight"> & { readonly request: string; readonly endHeight?: number });
 
 /** Whether a request is unexpired at a moment: before its `expiresAt`, and preserved by every upgrade up to then. */
 export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined, state: View): boolean {

@@ -175,4 +175,5 @@ export type CompleteMigration<Old, Changed> = [NamesThatNeed<"generator", Old, C
 
 type MigrationGenerator<Old, New> = Extract<Migration<Old, New>, (state: never) => unknown>;
 type MigrationThatConverts<Names extends PropertyKey, Old, New> =
-  MigrationGenerator<Old, New> | (ValueConverters<Old, New> & Record<Names, {}>);
+  | MigrationGenerator<Old, New>
+  | (ValueConverters<Old, New> & Record<Names, {}>);

@@ -21,7 +21,8 @@ import { type CollectionEntry, findEntryChanges } from "../../inspect/entryHisto
 
 /** A key of the built-in application, or an entry of a collection. */
 export type StateKey =
-  CollectionEntry | { readonly range: KeyRange; readonly collection?: undefined; readonly key: Uint8Array };
+  | CollectionEntry
+  | { readonly range: KeyRange; readonly collection?: undefined; readonly key: Uint8Array };
 
 /** Parses a key argument into a state key. Throws a usage error if the key is invalid for the chain's application. */
 export async function resolveStateKey(

@@ -45,7 +45,11 @@ export type AgeIdentity =
     };
 
 export type SealErrorCode =
-  "IDENTITY_FAILED" | "INVALID_ARGUMENT" | "NO_ENCRYPTION_KEY" | "NOT_A_RECIPIENT" | "SEAL_BROKEN";
+  | "IDENTITY_FAILED"
+  | "INVALID_ARGUMENT"
+  | "NO_ENCRYPTION_KEY"
+  | "NOT_A_RECIPIENT"
+  | "SEAL_BROKEN";
 
 /** The error of `seal` and `unseal`. Its message never contains the value. */
 export class SealError extends Error {

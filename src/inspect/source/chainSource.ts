@@ -84,7 +84,8 @@ export interface ChainSummary {
 
 /** The subject of a proof: a transaction or block by its full id, or a range that covers one state key. */
 export type ProofSubject =
-  { readonly kind: "tx" | "block"; readonly id: string } | { readonly kind: "key"; readonly range: KeyRange };
+  | { readonly kind: "tx" | "block"; readonly id: string }
+  | { readonly kind: "key"; readonly range: KeyRange };
 
 export interface ChainSource extends Disposable {
   /** The node's directory; absent for a node over HTTP. */

@@ -45,7 +45,8 @@ class Comparison {
   /** Irreversible blocks that no flush has taken. */
   unflushed: ModelBlock[] = [];
   flushing:
-    { readonly blocks: readonly ModelBlock[]; readonly changes: readonly StateChange[]; written: boolean } | undefined;
+    | { readonly blocks: readonly ModelBlock[]; readonly changes: readonly StateChange[]; written: boolean }
+    | undefined;
   bottom: Values = new Map(KEYS.map((key, i) => [key, Uint8Array.of(i)]));
   height = 0;
   open:

@@ -8,7 +8,15 @@
  * - `oldRecord`: the disk returns an earlier vote record, which the node cannot notice.
  */
 export type Damage =
-  "none" | "block" | "record" | "disk" | "backup" | "confirmed" | "replaced" | "journal" | "oldRecord";
+  | "none"
+  | "block"
+  | "record"
+  | "disk"
+  | "backup"
+  | "confirmed"
+  | "replaced"
+  | "journal"
+  | "oldRecord";
 
 export const DAMAGES: Record<Damage, string> = {
   none: "",
