@@ -16,7 +16,7 @@ export interface GovernedSettings {
   readonly engine: EngineName;
   readonly versions: Versions;
   readonly terms: Terms;
-  /** The limits in force; absent if the settings come from a node of an older release. */
+  /** The limits in force; absent if the caller does not know them. */
   readonly limits?: ChainLimits | undefined;
 }
 

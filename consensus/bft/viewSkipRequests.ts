@@ -6,10 +6,7 @@
 import { BoundedMap } from "../../base/boundedMap.ts";
 import { PRODUCERS_MAX } from "../../chain/constants.ts";
 
-/**
- * Request id that marks a status message (summary) as a request to advance to the view in it. Earlier releases answer
- * it like a recovery request.
- */
+/** Request id that marks a status message (summary) as a request to advance to the view in it. */
 export const VIEW_REQUEST_ID = 0;
 
 /** Minimum time between a producer's first granted request and its second, ms. */

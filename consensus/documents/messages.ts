@@ -16,7 +16,7 @@ import {
 /** Maximum number of links that a request crosses. */
 export const DOCUMENT_HOPS_MAX = 8;
 
-/** The values of the bytes that answer a probe. Release 0.5.0 refuses a probe for an erased document. */
+/** The values of the bytes that answer a probe. */
 export const PROBE_MARKS = { none: 0, copy: 1, erased: 2 } as const;
 
 export const documentQueryMessage = message("DocumentQuery", {

@@ -82,7 +82,7 @@ export class Gossip {
       getCommonTime,
       getChainHeight: () => this.#getChainHeight(),
       isProducer: (key) => isMember(ledger.head.setsAfter, key),
-      // The routes of a halted node are out of date, and a Byzantine relay can make those of release 0.5.0 seem direct.
+      // The routes of a halted node are out of date.
       hasDirectRoute: (peer, producer) =>
         effects.halted === undefined &&
         ledger.nextVersions.rules >= DIRECT_PRESENCE_RULES &&

@@ -4,14 +4,7 @@
  * neighbour, and resent periodically.
  */
 import { isMember } from "../../chain/producers/producerSets.ts";
-import {
-  EVIDENCE_KINDS,
-  EVIDENCE_DESCRIPTIONS,
-  type Evidence,
-  type EvidenceKind,
-  hasHeaderWithBillHash,
-} from "../bft/evidence.ts";
-import { CAP_RULES } from "../../chain/versions.ts";
+import { EVIDENCE_KINDS, EVIDENCE_DESCRIPTIONS, type Evidence, type EvidenceKind } from "../bft/evidence.ts";
 import { PEER_MESSAGES } from "./messages.ts";
 import type { Transport } from "../../net/transport/types.ts";
 import type { PeerKey } from "../../base/key.ts";
@@ -92,9 +85,6 @@ export class EvidenceStore {
 
   isNew(evidence: Evidence): boolean {
     const { producer, kind } = evidence;
-    // Ignore evidence whose block header contains usage accounting until the chain's rules support usage caps, because
-    // earlier releases would penalize its sender.
-    if (hasHeaderWithBillHash(evidence) && this.#core.ledger.nextVersions.rules < CAP_RULES) return false;
     return !this.#pieces.has(toEvidenceKey(producer, kind));
   }
 

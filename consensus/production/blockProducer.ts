@@ -246,7 +246,7 @@ export class BlockProducer {
   #computeEmptyBlockTime(parent: BlockNode, callsFrom = Number.NEGATIVE_INFINITY): number {
     const { mempool, options } = this.#core;
     const callAt = Math.max(callsFrom, this.#core.now() + computeMsUntilScheduledCall(this.#core, this.#chainRestMs));
-    // While transactions wait for their share, reminders keep coming. Voters of 0.5.0 need a block in each view timeout.
+    // While transactions wait for their share, reminders keep coming, so the blocks that they ask for are rarer.
     const pauseMs = mempool.pendingCount > 0 ? options.settings.viewTimeoutMs / 2 : options.settings.heartbeatMs;
     if (mempool.needsBlockAfterTime(parent.block.header.time)) return Math.min(callAt, this.#lastProducedAt + pauseMs);
     return Math.min(callAt, this.#core.now() + computeIdleBlockDelayMs(this.#core));

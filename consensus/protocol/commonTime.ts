@@ -192,13 +192,9 @@ export class CommonTime {
     return Math.max(0, this.#chainTime - (this.agreed ?? Number.POSITIVE_INFINITY));
   }
 
-  /**
-   * The clock reading that this producer adds to its messages. Its `time` is the irreversible block's timestamp if that
-   * is ahead of the clocks, because a BFT leader of release 0.3.0 advances the block time by more than 1 ms only if a
-   * quorum reports that time.
-   */
+  /** The clock reading that this producer adds to its messages. */
   get reading(): ClockReading {
-    return { clock: this.#clocks.getWallTime(), time: Math.max(this.agreed ?? 0, this.#chainTime) };
+    return { clock: this.#clocks.getWallTime(), time: this.agreed ?? 0 };
   }
 
   /** Time of the irreversible block, ms. */

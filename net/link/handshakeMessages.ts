@@ -46,7 +46,7 @@ export function encodeInit(init: Init): Uint8Array {
 
 /** Feature flag of a node that runs the admission protocol. */
 export const GATE_FEATURE = "gate/1";
-/** Feature flag of a node that requests admission proofs in pages. */
+/** Feature flag of a node that requests admission proofs in pages. Release 0.8.0 sends no pages without it. */
 export const GATE_PAGES_FEATURE = "gate/2";
 /** Feature flag that marks a redacted handshake (Init) message. The full message follows once the peer is admitted. */
 export const REDACTED_FEATURE = "veiled";

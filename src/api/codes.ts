@@ -294,7 +294,7 @@ const CLIENT_CODES = {
   STALE: "The node may lack the newest blocks, and no other node is current. `nodeCode` is its problem.",
   INVALID_ARGUMENT: "An argument is invalid: a transaction, a URL, a token, an id.",
   UNSUPPORTED:
-    "The platform lacks something, such as keys: browsers offer them on secure pages only. Or the node runs a release before 0.4.0: upgrade it.",
+    "The platform lacks something, such as keys: browsers offer them on secure pages only. Or the node runs a release that is too old for this client: upgrade it.",
   STREAM_NOT_CONSECUTIVE: "Blocks of a stream are not consecutive.",
   STREAM_FORKED:
     "The parent of a stream's block is not the block before it: two nodes disagree on what is irreversible.",

@@ -49,15 +49,14 @@ export const codeRoute = route({
   errors: ["NO_CODE"],
 });
 
-const isFullCountSchema = z.boolean().describe("false: a node up to release 0.6.0 has not counted all in its time");
+/** The commands of release 0.8.0 refuse an answer without this field. */
+const isFullCountSchema = z.boolean().describe("always true");
 
 const backgroundSchema = z.object({
   switchMs: count.describe("estimated time for which the old version still serves, on an idle chain"),
   totalMs: count.describe("estimated time of the whole migration, on an idle chain"),
   counted: isFullCountSchema,
-  collections: z
-    .array(z.object({ name: z.string(), entries: count, tried: count }))
-    .describe("nodes up to release 0.6.0 try only a part of a large collection"),
+  collections: z.array(z.object({ name: z.string(), entries: count, tried: count })),
 });
 
 const misfitsSchema = z.object({ count, examples: z.array(z.string()).describe("the first few") });
@@ -141,9 +140,7 @@ const trialSchema = z.object({
     .boolean()
     .optional()
     .describe("true: it would convert entries twice, write them in two ways, or misread entries or an index"),
-  entryCheck: entryCheckSchema
-    .optional()
-    .describe("the check of all entries after the migration. Absent up to release 0.6.0"),
+  entryCheck: entryCheckSchema.optional().describe("the check of all entries after the migration"),
   changedEntries: z.array(changedEntrySchema).optional().describe("the first few entries that the migration changes"),
   vanishedFields: z.array(vanishedFieldSchema).optional().describe("the fields that the migration takes from entries"),
   revisited: misfitsSchema.optional().describe("entries that a loop of the migration adds, and then meets"),
@@ -162,9 +159,7 @@ const trialSchema = z.object({
         ),
     })
     .optional()
-    .describe(
-      "the check of waiting calls, jobs and requests. Absent if the trial ends early or has nothing to run, and up to release 0.7.0",
-    ),
+    .describe("the check of waiting calls, jobs and requests. Absent if the trial ends early or has nothing to run"),
   requestInputs: z
     .object({
       count: count.describe("waiting requests that the upgrade does not let expire"),

@@ -45,7 +45,7 @@ export function toDisplayValue(value: Uint8Array): unknown {
   return json.ok ? json.value : { base64url: toBase64Url(value), undecoded: json.error };
 }
 
-/** Formats undecoded bytes with the reason. Nodes up to release 0.4.0 give no reason. */
+/** Formats undecoded bytes with the reason, if there is one. */
 export function describeBytes(encoded: string, undecoded: string | undefined): string {
   return undecoded === undefined ? encoded : `bytes (${undecoded}) ${encoded}`;
 }

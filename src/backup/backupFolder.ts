@@ -18,9 +18,9 @@ import { readChunks, readJsonValue } from "../system/textFile.ts";
 import { formatJsonFile, writeAtomically } from "../system/atomicFile.ts";
 import { RepeatedName } from "../../base/jsonText.ts";
 
-export const BACKUP_FORMAT = "cairn-backup/3";
-/** Format 3 with the member `documents`. Only a holder's manifest is written in it, so release 0.5.0 reads the others. */
-const HOLDER_FORMAT = "cairn-backup/4";
+export const BACKUP_FORMAT = "cairn-backup/4";
+/** Format 3 lacks only the optional member `documents`, so it is read as format 4. */
+const PAGED_FORMATS = ["cairn-backup/3", BACKUP_FORMAT] as const;
 export const PART_NAME = /^(\d{10,16})-(\d{10,16})-[0-9a-f]{8}\.pages$/;
 export const OLD_PART_NAME = /^\d+\.blocks$/;
 export const SNAPSHOT_NAME = /^\d{10,16}\.snapshot$/;
@@ -76,7 +76,7 @@ export const uploadsSchema = z.array(
 );
 
 const manifestSchema = commonSchema.extend({
-  format: z.literal([BACKUP_FORMAT, HOLDER_FORMAT]).transform((): typeof BACKUP_FORMAT => BACKUP_FORMAT),
+  format: z.literal(PAGED_FORMATS).transform((): typeof BACKUP_FORMAT => BACKUP_FORMAT),
   /** The organisations whose private documents the backup must have, and the uploads that waiting requests name. */
   documents: z
     .strictObject({
@@ -179,11 +179,9 @@ export function readManifest(folder: string): Manifest {
   const { format } = Object(value) as { readonly format?: unknown };
   if (typeof format === "string" && /^cairn-backup\/(?![1-4]$)\d+$/.test(format))
     throw new BackupError(
-      `${file} has the format ${format}, and this release reads up to ${HOLDER_FORMAT}: use a later release`,
+      `${file} has the format ${format}, and this release reads up to ${BACKUP_FORMAT}: use a later release`,
     );
-  const read = (format === BACKUP_FORMAT || format === HOLDER_FORMAT ? manifestSchema : oldManifestSchema).safeParse(
-    value,
-  );
+  const read = (PAGED_FORMATS.some((each) => each === format) ? manifestSchema : oldManifestSchema).safeParse(value);
   if (read.success) return read.data;
   const { path, message } = toValueIssue(read.error, value);
   throw new ManifestDamaged(file, `${path}: ${message}`);
@@ -191,8 +189,7 @@ export function readManifest(folder: string): Manifest {
 
 /** Replaces the manifest atomically. Throws a system error. */
 export function writeManifest(folder: string, manifest: Manifest): void {
-  const format = manifest.documents === undefined ? manifest.format : HOLDER_FORMAT;
-  writeAtomically(join(folder, MANIFEST_FILE), formatJsonFile({ ...manifest, format }, MANIFEST_MAX_BYTES));
+  writeAtomically(join(folder, MANIFEST_FILE), formatJsonFile(manifest, MANIFEST_MAX_BYTES));
 }
 
 /**

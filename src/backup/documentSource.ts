@@ -30,7 +30,7 @@ export interface DocumentSource {
   readonly organisations: readonly string[];
   /**
    * Lists stored and erased documents, and the organisations whose erasures the node applies. Rejects with a message
-   * for the operator. The highest cursor also gets the pending files, except from a node of release 0.5.0.
+   * for the operator. The highest cursor also gets the pending files.
    */
   list(
     after: number,

@@ -10,7 +10,8 @@ import { Failure } from "../system/failure.ts";
 import { printError } from "./terminal.ts";
 
 const ATTEMPTS = 3;
-const ACCEPT = "application/octet-stream; format=4, application/octet-stream; format=3";
+/** A node of release 0.8.0 sends a snapshot in the newest format only if it is asked for that. */
+const ACCEPT = "application/octet-stream; format=4";
 
 /** Returns the body of a node's response, and repeats the request after a transient refusal. Throws a Failure. */
 export async function download(

@@ -93,6 +93,7 @@ export function throwWriteError(path: string, thrown: unknown): never {
 
 /** The DirectoryError codes that are reported as usage errors (exit status 2). */
 const USAGE_ERROR_CODES: ReadonlySet<DirectoryError["code"]> = new Set([
+  "RULES_OUTDATED",
   "DIRECTORY_NOT_EMPTY",
   "APPLICATION_UNKNOWN",
   "INITIAL_STATE_INVALID",

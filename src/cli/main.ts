@@ -31,12 +31,9 @@ export async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-/**
- * Rewrites arguments that commander cannot parse directly: the aliases of `--version`, and the word order of `inspect`.
- */
+/** Rewrites the word order of `inspect`, which commander cannot parse directly. */
 function normalizeArguments(argv: readonly string[], { commands }: Command): readonly string[] {
   const [first, ...rest] = argv;
-  if (first === "version" || first === "-v") return ["--version"];
   const command = commands.find((each) => each.name() === first);
   return command?.name() === "inspect" ? ["inspect", ...moveSubcommandFirst(rest, command)] : argv;
 }

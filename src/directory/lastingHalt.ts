@@ -20,7 +20,7 @@ export function findLastingHalt(dir: string, chain: StoredChain): HaltReason | u
 
 /**
  * A producer must not vote after a new chain was made from its directory, because the new chain would lack those blocks.
- * Releases up to 0.6.0 let it vote. If the old chain has gone on since, its operators have chosen it, and it keeps running.
+ * If the old chain has gone on since, its operators have chosen it, and it keeps running.
  */
 function findRecoveryHalt(dir: string, chain: StoredChain): HaltReason | undefined {
   const recovery = chain.isProducer ? readLastRecovery(dir) : undefined;

@@ -19,7 +19,9 @@ import { syncDirectory } from "../system/diskSync.ts";
 import { readText } from "../system/textFile.ts";
 import { writeExclusive, writeAtomically } from "../system/atomicFile.ts";
 import { CONFIG_FILE, type Config, type ConfigSources, type LoadedConfig, loadConfig, withSettings } from "./config.ts";
-import { type GenesisFile, formatGenesisFile, readGenesisFile, toGenesis } from "./genesisFile.ts";
+import { getInitialVersions, type GenesisFile, formatGenesisFile, readGenesisFile, toGenesis } from "./genesisFile.ts";
+import { findOutdatedRulesFault } from "./newGenesis.ts";
+import { RULES_VERSION } from "../../chain/versions.ts";
 import { type NodeKey, encodeNodeKeyPem, readNodeKey } from "./keys.ts";
 import { BANNED_PEERS, REJECTED_BLOCKS } from "./operatorBlocklist.ts";
 import { formatConfigTemplate, type SettingName, type SettingValue } from "./settings.ts";
@@ -64,6 +66,7 @@ export interface DirectoryError {
     | "INITIAL_STATE_INVALID"
     | "CONFIG"
     | "GENESIS"
+    | "RULES_OUTDATED"
     | "KEY";
   readonly messages: readonly string[];
 }
@@ -95,10 +98,31 @@ export interface NewNode {
 
 /**
  * Creates a node's directory, which must be absent or empty unless `node.isPrepared` is set. On failure, removes all
- * new files. chain.db is created last, so a directory without it has never run a node.
+ * new files. Refuses to found a chain under outdated rules, which a genesis without `rules` has.
  * @param savedModule `application.module` from the directory's existing settings
  */
 export function createNodeDirectory(
+  dir: string,
+  node: NewNode,
+  savedModule?: string,
+): Result<undefined, DirectoryError> {
+  const { genesis, key, isRecordLost = false } = node;
+  const isProducer = genesis.producers.some((producer) => producer.key === key.publicKey);
+  const foundsChain = isProducer && !isRecordLost && genesis.continues === undefined;
+  const fault = foundsChain ? findOutdatedRulesFault(getInitialVersions(genesis).rules) : undefined;
+  if (fault === undefined) return writeNodeDirectory(dir, node, savedModule);
+  const remedies = [
+    `For a new chain, set "rules" to ${RULES_VERSION}.`,
+    "If the chain has run before, the producer must join with a lost vote record (--vote-record lost).",
+  ];
+  return err({ code: "RULES_OUTDATED", messages: [fault, ...remedies] });
+}
+
+/**
+ * Does the work of {@link createNodeDirectory}, also for a chain that has begun under earlier rules. chain.db is created
+ * last, so a directory without it has never run a node.
+ */
+export function writeNodeDirectory(
   dir: string,
   node: NewNode,
   savedModule?: string,

@@ -14,7 +14,7 @@ import { cancelRemoveOnExit, removeOnExit, removeNow } from "../system/removeOnE
 import { writeAtomically } from "../system/atomicFile.ts";
 import {
   checkDirectoryEmpty,
-  createNodeDirectory,
+  writeNodeDirectory,
   type DirectoryError,
   type NewNode,
   STAGING_FOLDER,
@@ -61,7 +61,7 @@ export async function createRestoredNodeDirectory<T>(
   removeOnExit(removedOnExit);
   let leftover = isResumed ? unfinished : made;
   try {
-    const created = createNodeDirectory(unfinished, { ...node, home: dir });
+    const created = writeNodeDirectory(unfinished, { ...node, home: dir });
     if (!created.ok) return created;
     writeAtomically(join(unfinished, RESTORED_KEY_FILE), `${node.key.publicKey}\n`);
     const filled = await fill(unfinished);

@@ -40,7 +40,6 @@ export function listColumnReviews(tables: Iterable<CollectionTable>, forms: Stor
   return [...tables].flatMap((table) => {
     const { collection, columns } = table;
     const [version = 1, fields = {}] = [pick(forms.convertedBy, collection), pick(forms.fields, collection)];
-    // A node of release 0.7.0 lists no fields for a schema that it cannot describe.
     const hasFields = Object.keys(fields).length > 0;
     const isComplete = hasFields && forms.partlyDescribed?.includes(collection) !== true;
     const schema = hasFields ? sha256Hex(utf8(JSON.stringify([fields, isComplete]))).slice(0, 16) : "";

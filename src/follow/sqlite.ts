@@ -50,9 +50,7 @@ CREATE TABLE cairn_position (
   block_id TEXT NOT NULL
 ) STRICT;`;
 
-/**
- * Scheduled calls have their own table, because a new column in `transactions` would break the inserts of Cairn 0.3.0.
- */
+/** Scheduled calls have their own table, which is added to a copy that lacks it. */
 const CREATE_CALLS_SQL = `
 CREATE TABLE IF NOT EXISTS cairn_calls (
   id TEXT PRIMARY KEY NOT NULL,

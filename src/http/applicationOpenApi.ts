@@ -104,8 +104,7 @@ function addSubmissionSchema(
     additionalProperties: false,
   });
   const content = submit.requestBody?.content ?? {};
-  // List the single-operation schemas directly in this `anyOf`, because the console of release 0.3.0 looks them up
-  // there by title.
+  // List the single-operation schemas directly in this `anyOf`, because `cairn console` looks them up there by title.
   content[JSON_TYPE] = { schema: { anyOf: [...single, list, whole, signed] } };
   const dryRun = document.paths?.["/v1/dry-run"]?.["post"]?.requestBody;
   if (dryRun !== undefined) dryRun.content[JSON_TYPE] = content[JSON_TYPE];

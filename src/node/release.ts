@@ -6,6 +6,6 @@ export const RELEASE: string = JSON.parse(readFileSync(new URL("../../package.js
 
 /**
  * The release with semver build metadata: a digest of the sources in a build, and `source` otherwise. Must fit in 32
- * characters, the most that 0.3.0 nodes accept in a health report.
+ * characters, the most that nodes accept in a health report.
  */
 export const VERSION: string = `${RELEASE}+source`;

@@ -1,4 +1,4 @@
-/** `cairn bench` measures several networks and both applications, and its aliases keep their flags and fields. */
+/** `cairn bench` measures several networks and both applications. */
 // @module-tag release
 import { expect, test, vi } from "vitest";
 import { run } from "../../tools/bench/command.ts";
@@ -16,11 +16,12 @@ async function reportOf(line: string) {
 const limit = { timeout: 180_000 };
 const measured = { failed: 0, irreversible: expect.toSatisfy((count) => count > 0) };
 
-test("The alias `bench engines` measures each network once in each turn", limit, async () => {
-  const report = await reportOf("engines --networks raft:1,bft:1 --seconds 1 --repeat 2 --bytes 100");
+test("The benchmark measures each network once in each turn", limit, async () => {
+  const report = await reportOf(
+    "--networks raft:1,bft:1 --seconds 1 --repeat 2 --sizes 100 --keys random --requests batch",
+  );
   const row = { producers: 1, inFlight: 1, shape: { bytes: 100 }, runs: [measured, measured] };
   expect(report).toMatchObject({
-    settings: { bytes: 100, seconds: 1 },
     rows: [
       { ...row, engine: "raft" },
       { ...row, engine: "bft" },
@@ -28,11 +29,7 @@ test("The alias `bench engines` measures each network once in each turn", limit,
   });
 });
 
-test.each(["accounts", "--application accounts --producers 1"])(
-  "`bench %s` commits signed transfers",
-  limit,
-  async (spelling) => {
-    const { rows } = await reportOf(`${spelling} --seconds 1s --repeat 1`);
-    expect(rows).toMatchObject([{ inFlight: 1, seconds: 1, runs: [measured] }]);
-  },
-);
+test("The application `accounts` commits signed transfers", limit, async () => {
+  const { rows } = await reportOf("--application accounts --networks raft:1 --seconds 1s --repeat 1");
+  expect(rows).toMatchObject([{ inFlight: 1, seconds: 1, runs: [measured] }]);
+});

@@ -84,15 +84,15 @@ describe("Wrong usage gives status 2 and one message on standard error", () => {
     [["tx", "show", "abc"], /64 hex digits/],
     [["status", "--url", "localhost"], /--url localhost/],
     [["devnet", "--engine", "pow"], /Allowed choices are raft, vsr, bft/],
-    [["init", "i", "--vote-record", "old"], /Allowed choices are first, lost/],
+    [["join", "i", "g", "--vote-record", "old"], /Allowed choices are first, lost/],
     [["devnet", "--load", "0"], /--load 0/],
     [["testnet", "t", "--producers", "0"], /--producers 0/],
     [["testnet", "t", "--base-port", "65530"], /do not fit/],
     [["testnet", "t", "--rules", "99"], /--rules 99: must be a whole number from 1 to/],
-    [["init", "i", "--rules", "1", "--newest-rules"], /give one of them/],
-    [["init", "i", "--rules", "1", "--genesis", "g"], /--rules: the chain of --genesis has its rules/],
+    [["testnet", "t", "--rules", "7"], /a new chain needs version 8 of the rules or a later one/],
+    [["init", "i", "--rules", "1"], /a new chain needs version 8 of the rules or a later one/],
     [["init", "i", "--listen", "nowhere"], /--listen: .*nowhere/],
-    [["init", "i", "--engine", "bft", "--genesis", "g"], /--engine: the chain of --genesis has its engine/],
+    [["init", "i", "--genesis", "g"], /unknown option '--genesis'[^]*CHANGELOG\.md/],
     [["inspect", ".", "everything"], /unknown command 'everything'/],
     [["inspect", ".", "forks", "--limit", "1"], /unknown option '--limit'/],
     [["inspect", ".", "block"], /missing required argument 'ref'/],
@@ -131,7 +131,7 @@ describe("A node or file that cannot be reached or read gives status 3", () => {
     [["config", "show", "nowhere"], /config\.toml does not exist/],
     [["keys", "show", "nowhere"], /nowhere does not exist/],
     [["tx", "submit", "nowhere"], /nowhere does not exist/],
-    [["init", "i", "--genesis", "nowhere"], /nowhere does not exist/],
+    [["join", "i", "nowhere"], /nowhere does not exist/],
   ])("The arguments %j name an unavailable node or file, and give status 3", async (args, message) => {
     const { status, out, err } = await cairn(args);
     expect([status, out]).toEqual([3, ""]);
@@ -223,9 +223,7 @@ describe("Commands that make nodes", () => {
     ] as const) {
       for (const [flags, rules] of [
         [[], RULES_VERSION],
-        [["--newest-rules"], RULES_VERSION],
-        [["--rules", "4"], 4],
-        [["--rules", "1"], undefined],
+        [["--rules", "8"], 8],
       ] as const) {
         const dir = `${command}-rules${flags.join("")}`;
         expect((await cairn([command, dir, ...flags])).status).toBe(0);
@@ -235,10 +233,10 @@ describe("Commands that make nodes", () => {
     const again = await cairn(["testnet", "net"]);
     expect([again.status, again.err]).toEqual([2, expect.stringContaining("not empty")]);
     const follower = await cairn([
-      "init",
+      "join",
       "f",
-      "--genesis",
       "net/node0/genesis.json",
+      "--yes",
       "--peer",
       "/ip4/127.0.0.1/tcp/27000",
       "--json",
@@ -660,7 +658,7 @@ async function status(url: string): Promise<{ irreversible: { height: number }; 
 /** Process id of the node that runs in a directory, from its lock file. */
 function holderOf(dir: string): [number] {
   const database = new Database(join(dir, "lock"), { readonly: true });
-  const pid = database.pragma("user_version", { simple: true });
+  const pid = database.prepare("SELECT pid FROM holder").pluck().get();
   database.close();
   return [Number(pid)];
 }

@@ -6,7 +6,7 @@ import type { EngineName } from "../../chain/genesis.ts";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
 import { EXAMPLE_EVIDENCE } from "../../src/api/evidence.ts";
 import { EXIT } from "../../src/cli/error.ts";
-import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
+import { writeNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
 import { describeFaultTolerance } from "../../src/governance/faultTolerance.ts";
 import { startHttp } from "../../src/http/server.ts";
@@ -39,7 +39,7 @@ describe("A proposal of another engine", () => {
   beforeAll(async () => {
     node = new FakeNode();
     server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT });
-    const made = createNodeDirectory(join(root, "node0"), { genesis: node.genesis, key: KEYS[0]!, settings: {} });
+    const made = writeNodeDirectory(join(root, "node0"), { genesis: node.genesis, key: KEYS[0]!, settings: {} });
     expect(made.ok).toBe(true);
   });
   beforeEach(() => rmSync(join(root, "proposal.json"), { force: true }));

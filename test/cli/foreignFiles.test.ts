@@ -26,7 +26,7 @@ test("An approval is not written over a key", async () => {
 });
 
 test("Replacing a file leaves a draft with the suffix .new alone", async () => {
-  await run("init follower --genesis node/genesis.json");
+  await run("join follower node/genesis.json --yes");
   const drafts = ["follower/node.key.new", "list.json.new"];
   for (const name of drafts) writeFileSync(join(root, name), "draft");
   writeAtomically(join(root, "list.json"), "[]");

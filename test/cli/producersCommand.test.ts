@@ -8,7 +8,7 @@ import { RULES_VERSION } from "../../chain/versions.ts";
 import { Failure } from "../../src/system/failure.ts";
 import { EXIT, toFailure } from "../../src/cli/error.ts";
 import { producersApproveCommand } from "../../src/cli/producers/approve.ts";
-import { createNodeDirectory } from "../../src/directory/nodeDirectory.ts";
+import { writeNodeDirectory } from "../../src/directory/nodeDirectory.ts";
 import { readGenesisFile } from "../../src/directory/genesisFile.ts";
 import { nodeKeyFromSeed } from "../../src/directory/keys.ts";
 import { createNetwork } from "../../src/directory/testnetDirectories.ts";
@@ -106,7 +106,7 @@ test.each([false, true])(
     const server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT });
     const dir = join(root, `producer-${signed}`);
     const key = nodeKeyFromSeed(new Uint8Array(32).fill(7));
-    expect(createNodeDirectory(dir, { genesis, key, settings: {} }).ok).toBe(true);
+    expect(writeNodeDirectory(dir, { genesis, key, settings: {} }).ok).toBe(true);
     const replace = `node0=${nodeKeyFromSeed(new Uint8Array(32).fill(8)).publicKey}`;
     const flags = ["--replace", replace, "--force", "--url", server.url];
     const { status, err } = await answerOf(["producers", "propose", dir, ...flags], root);
@@ -145,7 +145,7 @@ test("propose names the nodes that stop while it waits, and continues when they 
   };
   const dir = join(root, "restarted");
   const key = nodeKeyFromSeed(new Uint8Array(32).fill(7));
-  expect(createNodeDirectory(dir, { genesis: node.genesis, key, settings: {} }).ok).toBe(true);
+  expect(writeNodeDirectory(dir, { genesis: node.genesis, key, settings: {} }).ok).toBe(true);
   const replace = `node0=${nodeKeyFromSeed(new Uint8Array(32).fill(8)).publicKey}`;
   const { status, out, err } = await answerOf(
     ["producers", "propose", dir, "--replace", replace, "--force", "--url", url],
@@ -164,7 +164,7 @@ test("show names the newcomers for which a change waits, and propose --cancel-wa
   const server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT });
   const dir = join(root, "withdrawing");
   const key = nodeKeyFromSeed(new Uint8Array(32).fill(7));
-  expect(createNodeDirectory(dir, { genesis, key, settings: {} }).ok).toBe(true);
+  expect(writeNodeDirectory(dir, { genesis, key, settings: {} }).ok).toBe(true);
   const refused = await answerOf(["producers", "propose", dir, "--cancel-waiting", "--url", server.url], root);
   const newcomer = { key: "d".repeat(64), name: "node7", address: "" };
   const coming = { versions: { rules: 5, application: 1 }, engine: "raft", force: false };

@@ -24,6 +24,7 @@ import { poll } from "../../tools/network/processes.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { withSettings } from "../../src/directory/config.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
 
 const BASE_PORT = await reservePorts();
 const TIME = 1_700_000_000_000;
@@ -323,16 +324,19 @@ describe("The new chain", () => {
     expect(await submit(transactionOf("never", TIME + 21))).toMatchObject({ code: "TRANSACTION_EXPIRED" });
   }
 
-  const init = (name: string, ...more: readonly string[]) =>
+  const joinChain = (name: string, ...more: readonly string[]) =>
     answerOf(
-      ["init", name, "--genesis", "recovered/genesis.json", "--listen", `127.0.0.1:${BASE_PORT + 60}`, ...more],
+      ["join", name, "recovered/genesis.json", "--yes", "--listen", `127.0.0.1:${BASE_PORT + 60}`, ...more],
       root,
     );
 
   /** Nodes of a recovered chain begin with the old chain's state, also after state.db was deleted. */
   async function startWithOldState(): Promise<void> {
-    const key = ["--key", "net/node4/node.key", "--vote-record", "first"];
-    expect(await init("new", ...key)).toMatchObject({ status: 0, out: expect.stringContaining("a producer of chain") });
+    copyKeyInto(root, "net/node4/node.key", "new");
+    expect(await joinChain("new", "--vote-record", "first")).toMatchObject({
+      status: 0,
+      out: expect.stringContaining("a producer of chain"),
+    });
     const dir = join(root, "new");
     /** @returns how far it is, and its block 0 */
     const isWhole = async (hasFirstState = true) => {
@@ -368,16 +372,16 @@ describe("The new chain", () => {
     const file = join(root, "recovered/genesis.state");
     const bytes = readFileSync(file);
     writeFileSync(file, Buffer.from(bytes).fill(1, 400, 401));
-    expect(await init("other")).toMatchObject({ status: 3, err: expect.stringContaining("part 0 is damaged") });
+    expect(await joinChain("other")).toMatchObject({ status: 3, err: expect.stringContaining("part 0 is damaged") });
     const place = { height: 21, id: "ab".repeat(32), firstHeight: 22, time: TIME };
     writeStoredSnapshot(file, place, [utf8("another state, whole by itself")], () => true);
-    expect(await init("other")).toMatchObject({
+    expect(await joinChain("other")).toMatchObject({
       status: 3,
       err: expect.stringContaining("not the state that genesis"),
     });
     expect(existsSync(join(root, "other"))).toBe(false);
     rmSync(file);
-    expect(await init("other")).toMatchObject({ status: 3, err: expect.stringContaining("belongs beside it") });
+    expect(await joinChain("other")).toMatchObject({ status: 3, err: expect.stringContaining("belongs beside it") });
   }
 
   test("recover makes a new chain whose nodes begin with the old chain's state, and with no other", async () => {

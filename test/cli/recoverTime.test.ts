@@ -21,6 +21,7 @@ import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts"
 import { answerOf } from "../fixtures/commandLine.ts";
 import { deleteBlocks } from "../fixtures/deleteBlocks.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
 
 const basePort = await reservePorts();
 const root = scratchDirectory();
@@ -219,9 +220,10 @@ test("A pruned transaction is never said to be absent, although the chain has lo
 test("A later recovery from a pruned node keeps the transactions from before a reset of the time", async () => {
   const [old] = await makeOldChain("twice", { time: Date.now() + YEAR_MS, blockIntervalMs: 1 });
   expect(await recover("twice", "--reset-time", "--confirm")).toMatchObject({ status: 0 });
-  const flags = ["--genesis", "twice/out/genesis.json", "--key", "twice/node0/node.key", "--vote-record", "first"];
+  copyKeyInto(root, "twice/node0/node.key", "second/node0");
+  const flags = ["twice/out/genesis.json", "--yes", "--vote-record", "first"];
   const ports = ["--listen", `127.0.0.1:${basePort}`, "--http", `127.0.0.1:${basePort + 1}`];
-  expect(await cairn("init", "second/node0", ...flags, ...ports)).toMatchObject({ status: 0 });
+  expect(await cairn("join", "second/node0", ...flags, ...ports)).toMatchObject({ status: 0 });
   // A node may prune a block once all of its transactions have expired, so an hour passes between the writes.
   vi.useFakeTimers({ toFake: ["Date"], shouldAdvanceTime: true });
   onTestFinished(() => void vi.useRealTimers());
@@ -262,11 +264,12 @@ test("A chain that is a year ahead says so, and --reset-time brings it back with
 
   expect(await recover("ahead", "--reset-time", "--confirm")).toMatchObject({
     status: 0,
-    err: expect.stringMatching(/^warning: unsigned transactions .* a release after 0\.6\.0 until then\s*$/),
+    err: expect.stringMatching(/^warning: unsigned transactions .* needs genesis\.state until then\s*$/),
   });
-  const flags = ["--key", "ahead/node0/node.key", "--vote-record", "first"];
+  copyKeyInto(root, "ahead/node0/node.key", "new");
+  const flags = ["--yes", "--vote-record", "first"];
   const ports = ["--listen", `127.0.0.1:${basePort}`, "--http", `127.0.0.1:${basePort + 1}`];
-  expect(await cairn("init", "new", "--genesis", "ahead/out/genesis.json", ...flags, ...ports)).toMatchObject({
+  expect(await cairn("join", "new", "ahead/out/genesis.json", ...flags, ...ports)).toMatchObject({
     status: 0,
   });
   const node = await start("new");

@@ -13,6 +13,7 @@ import { OfflineChainBuilder } from "../../tools/network/offlineChainBuilder.ts"
 import { answerOf } from "../fixtures/commandLine.ts";
 import { directoryOf, startIn } from "../node/filledNode.ts";
 import { reserveAddress, reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
 
 const BASE_PORT = await reservePorts();
 const root = scratchDirectory();
@@ -62,8 +63,9 @@ test(
     await filler.close();
     const flags = ["--lost", "node1", "--lost", "node2", "--producer", "node0", "--confirm"];
     expect(await answerOf(["recover", "net/node0", ...flags], root)).toMatchObject({ status: 0 });
-    const key = ["--key", "net/node0/node.key", "--vote-record", "first", "--listen", await reserveAddress()];
-    expect(await answerOf(["init", "new", "--genesis", "recovered/genesis.json", ...key], root)).toMatchObject({
+    copyKeyInto(root, "net/node0/node.key", "new");
+    const joining = ["--yes", "--vote-record", "first", "--listen", await reserveAddress()];
+    expect(await answerOf(["join", "new", "recovered/genesis.json", ...joining], root)).toMatchObject({
       status: 0,
     });
 

@@ -331,7 +331,6 @@ test("The wait for an erasure ends only when every holder confirms it", async ()
   const wait = (at?: string[]) => network.documents.waitForErasure(reference, { at, timeoutMs: 100 });
   await expect(wait()).rejects.toThrow("no operation has erased");
   network.status.record.erased = true;
-  await expect(wait()).rejects.toThrow("upgrade yours");
   const erasure = ["north", "south", "south"].map((organisation, at) => ({
     organisation,
     node: HEX,

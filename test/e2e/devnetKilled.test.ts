@@ -63,7 +63,7 @@ test("a node of a test ends when the process of the test is killed with kill -9"
 /** Returns the process that runs a node, from the lock in its directory. */
 function holderOf(dir: string): number {
   const lock = new Database(join(dir, "lock"), { readonly: true });
-  const pid = Number(lock.pragma("user_version", { simple: true }));
+  const pid = Number(lock.prepare("SELECT pid FROM holder").pluck().get());
   lock.close();
   return pid;
 }

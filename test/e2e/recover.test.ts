@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { CAIRN, NetworkProcesses, NodeProcess, poll } from "../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
 
 const root = scratchDirectory();
 
@@ -51,8 +52,10 @@ test("when three of five producers are lost, the others go on with a follower an
 
   const nodes = left.map(({ node }) => new NodeProcess({ ...node, dir: join(root, `new-${node.name}`) }));
   for (const { node } of nodes) {
-    const key = ["--key", `net/${node.name}/node.key`, "--vote-record", "first"];
-    expect(cairn("init", `new-${node.name}`, "--genesis", "recovered/genesis.json", ...key)).toMatchObject({
+    copyKeyInto(root, `net/${node.name}/node.key`, `new-${node.name}`);
+    expect(
+      cairn("join", `new-${node.name}`, "recovered/genesis.json", "--yes", "--vote-record", "first"),
+    ).toMatchObject({
       status: 0,
     });
     copyFileSync(join(root, "net", node.name, "config.toml"), join(node.dir, "config.toml"));

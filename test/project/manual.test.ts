@@ -7,7 +7,8 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, test } from "vitest";
 import * as GUARANTEES from "../../consensus/bft/guarantees.ts";
 import { GENERATED as GENERATED_FILES } from "../../scripts/generate.mjs";
-import * as RELEASES from "../fixtures/previousRelease.ts";
+import { OLDEST_CLIENT, OLDEST_PEER } from "../../base/supportedReleases.ts";
+import { PREVIOUS } from "../fixtures/previousRelease.ts";
 import { SOAK_NAMES } from "../soak/soak.ts";
 
 const REPOSITORY = fileURLToPath(new URL("../..", import.meta.url));
@@ -271,11 +272,15 @@ describe("a comment's reference to the manual", () => {
   });
 });
 
-test("The table of releases names the commits that the tests build", () => {
-  const releases = Object.values(RELEASES).filter((each) => typeof each === "object");
-  expect(releases).toContain(RELEASES.PREVIOUS);
-  for (const { release, commit } of releases)
-    expect(readRepository("docs/reference/compatibility.md")).toContain(`| ${release} | ${commit.slice(0, 9)} |`);
+test("The manual names the oldest peer and client, and the commit of the release that the tests build", () => {
+  const page = readRepository("docs/reference/compatibility.md").replaceAll(/\s+/g, " ");
+  expect(page).toContain(`| ${PREVIOUS.release} | ${PREVIOUS.commit.slice(0, 9)} |`);
+  expect(page).toContain(`nodes from ${OLDEST_PEER.release} on`);
+  expect(page).toContain(`clients and commands from ${OLDEST_CLIENT} on`);
+  expect([OLDEST_PEER.release, OLDEST_CLIENT], "Only the previous release is tested").toEqual([
+    PREVIOUS.release,
+    PREVIOUS.release,
+  ]);
 });
 
 test("The security page states the figures of BFT's guarantees as the code has them", () => {

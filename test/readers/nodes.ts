@@ -66,7 +66,7 @@ export async function reached(name: string, height: number): Promise<void> {
 
 /** Makes a follower on the databases of a chain of `makeChain`. */
 export async function followerOn(chain: string, name: string, flags: string): Promise<void> {
-  await cairn(`init ${name} --genesis ${chain}/genesis.json ${flags}`);
+  await cairn(`join ${name} ${chain}/genesis.json --yes ${flags}`);
   cpSync(at(chain), at(name), { recursive: true });
 }
 
@@ -112,7 +112,7 @@ const restoredSnapshot = (from: string, flag: string) => async (name: string, fl
   await cairn(`snapshot create ${from} --out ${name}.snapshot${flag}`);
   await cairn(`snapshot restore ${name}.snapshot ${name} --genesis idle/genesis.json ${flags}`);
 };
-const empty = (name: string, flags: string) => cairn(`init ${name} --genesis idle/genesis.json ${flags}`);
+const empty = (name: string, flags: string) => cairn(`join ${name} idle/genesis.json --yes ${flags}`);
 
 /**
  * The rows are made from these directories: `idle` has the chain, `earlier` and `away` a beginning of it. `signed` has a signed

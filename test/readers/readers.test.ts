@@ -25,6 +25,7 @@ import {
   writeApplication,
   withholdHistory,
 } from "./nodes.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
 
 /** The shared history. A snapshot has the blocks of the last minute, which are none of the old ones. */
 const SHAPE: Omit<ChainShape, "blocks"> = {
@@ -190,9 +191,10 @@ describe("After cairn recover", () => {
     const lost = LAST_PRODUCERS.map((index) => `--lost node${index}`).join(" ");
     await followerOn("idle", "survivor", ANY_PORT);
     await cairn(`recover survivor ${lost} --producer ${key},new,${address} --confirm`);
-    const genesis = "--genesis recovered/genesis.json";
-    await cairn(`init producer ${genesis} --key new.key --vote-record first --listen ${address}`);
-    await cairn(`init follower ${genesis} ${ANY_PORT}`);
+    const genesis = "recovered/genesis.json --yes";
+    copyKeyInto(at("."), "new.key", "producer");
+    await cairn(`join producer ${genesis} --vote-record first --listen ${address}`);
+    await cairn(`join follower ${genesis} ${ANY_PORT}`);
     await start("producer");
     await cairn(`wait --until votes --url ${running.get("producer")!.url}`);
   }

@@ -2,7 +2,8 @@
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { RULES_VERSION } from "../../chain/versions.ts";
-import { initCommand } from "../../src/cli/setup/init.ts";
+import { joinCommand } from "../../src/cli/founding/join.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
 import { createNetwork } from "../../src/directory/testnetDirectories.ts";
 import { replaceLostVoteRecord } from "../../src/recovery/lostVoteRecord.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
@@ -26,12 +27,8 @@ test.each(["raft", "vsr", "bft"] as const)(
     if (!network.ok) throw new Error(network.error.messages.join("; "));
     const { dir } = network.value[0] as (typeof network.value)[0];
     const made = join(root, `${engine}-again`);
-    initCommand(made, {
-      genesis: join(dir, "genesis.json"),
-      key: join(dir, "node.key"),
-      json: true,
-      voteRecord: "lost",
-    });
+    copyKeyInto(root, `${engine}/node0/node.key`, `${engine}-again`);
+    await joinCommand(made, join(dir, "genesis.json"), { yes: true, json: true, voteRecord: "lost" });
     expect(await replaceLostVoteRecord(made, true, 0)).toMatchObject({ ok: false, error: { code: "SEEMS_ALONE" } });
     expect(await replaceLostVoteRecord(made, true, 0, true)).toMatchObject({ ok: true });
   },

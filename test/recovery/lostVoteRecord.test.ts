@@ -1,6 +1,6 @@
 /** `cairn producers confirm-lost-record` on real files. */
 import { existsSync, readFileSync, rmSync } from "node:fs";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import Database from "better-sqlite3";
 import { describe, expect, test } from "vitest";
 import { makeConfiguration } from "../../chain/producers/configuration.ts";
@@ -16,7 +16,8 @@ import { createKvApplication } from "../../src/kv/kv.ts";
 import { ChainDirectory } from "../../src/inspect/chainDirectory.ts";
 import { toFailure } from "../../src/cli/error.ts";
 import { confirmLostRecordCommand } from "../../src/cli/producers/lostVoteRecord.ts";
-import { initCommand } from "../../src/cli/setup/init.ts";
+import { joinCommand } from "../../src/cli/founding/join.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
 import { DECISION_LOGS } from "../../src/directory/nodeDirectory.ts";
 import { readGenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
 import { createNetwork } from "../../src/directory/testnetDirectories.ts";
@@ -139,22 +140,20 @@ describe("A lost vote record under VSR", () => {
 });
 
 describe("A known key in a new directory", () => {
-  const from = (name: string, flags: Parameters<typeof initCommand>[1]): ReturnType<typeof recordOf>["verdict"] => {
+  const from = async (name: string, flags: object) => {
     const dir = directory("raft", 3);
     const made = join(root, name);
-    initCommand(made, { genesis: join(dir, "genesis.json"), key: join(dir, "node.key"), json: true, ...flags });
+    copyKeyInto(root, relative(root, join(dir, "node.key")), name);
+    await joinCommand(made, join(dir, "genesis.json"), { yes: true, json: true, ...flags });
     return recordOf(made).verdict;
   };
-  test("A new directory with an existing key gets a first vote record only with --vote-record first", () => {
-    expect(from("first", { voteRecord: "first" })).toBe("ok");
-    expect(from("lost", { voteRecord: "lost" })).toBe("missing");
+  test("A new directory with an existing key gets a first vote record only with --vote-record first", async () => {
+    expect(await from("first", { voteRecord: "first" })).toBe("ok");
+    expect(await from("lost", { voteRecord: "lost" })).toBe("missing");
   });
-  test("A new directory with an existing key is refused without --vote-record", () => {
-    expect(() => from("unsaid", {})).toThrow(/has a node run with this key.*--vote-record lost.*first/);
-    expect(() => initCommand(join(root, "unsaid"), { voteRecord: "lost" })).toThrow(
-      /--vote-record: applies only together with --key/,
-    );
-    expect(existsSync(join(root, "unsaid"))).toBe(false);
+  test("A new directory with an existing key is refused without --vote-record", async () => {
+    await expect(from("unsaid", {})).rejects.toThrow(/has a node run with this key.*--vote-record lost.*first/);
+    expect(existsSync(join(root, "unsaid", "chain.db"))).toBe(false);
   });
 });
 

@@ -10,7 +10,7 @@ import { createSnapshotVerifier, installSnapshot } from "../../src/snapshot/inst
 import { SignedSnapshotVerifier } from "../../src/snapshot/snapshotVerifier.ts";
 import { readSnapshot, type SnapshotRecord, writeSnapshot } from "../../src/snapshot/snapshotFile.ts";
 import { getProofPath, getSnapshotDir, getSnapshotPath } from "../../src/storage/storedSnapshot.ts";
-import { readSignedOrCurrentSnapshot, readUpToDateSnapshot, exportSnapshot } from "../../src/snapshot/takeSnapshot.ts";
+import { readSignedOrCurrentSnapshot, readUpToDateSnapshot } from "../../src/snapshot/takeSnapshot.ts";
 import { chainOf, directoryOf, fillNode, proofOf, snapshotOf, startIn, transactionOf } from "../node/filledNode.ts";
 import { ALL_KEYS, makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
@@ -99,7 +99,6 @@ it("a file proves more changes than an offer holds, and a reader of format 3 get
   const { certificate } = records[0].offer.steps[100];
   certificate[certificate.length - 1] ^= 1;
   await expect(check(records)).rejects.toThrow("a signature does not hold");
-  expect((await Array.fromAsync(readSnapshot(exportSnapshot(dir, 3))))[0].kind).toBe("head");
 });
 
 describe("a proven snapshot is refused", () => {

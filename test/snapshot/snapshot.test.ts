@@ -20,18 +20,18 @@ import { ChainTables } from "../../src/storage/chain/chainTables.ts";
 import { openWriter } from "../../src/storage/connection.ts";
 import { fillNode, startIn } from "../node/filledNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
+import { STORED_SNAPSHOTS } from "../stored/make.ts";
 
 const BLOCKS = 240;
 const root = scratchDirectory();
 const source = join(root, "source");
 const kv = createKvApplication();
 let snapshot: Uint8Array;
-let uncompressed: Uint8Array;
+const uncompressed = readFileSync(STORED_SNAPSHOTS[3]);
 
 beforeAll(async () => {
   await fillNode(source, BLOCKS);
   snapshot = await buffer(writeSnapshot(takeSnapshot(source)));
-  uncompressed = await buffer(writeSnapshot(takeSnapshot(source), false));
 });
 
 async function* inPieces(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, undefined> {
@@ -114,8 +114,9 @@ it("A node from a snapshot without signatures says what to do if its state.db is
   await expect(startIn(dir)).rejects.toThrow(/state\.db is gone, [^]*the blocks below 119, [^]*an empty directory/);
 });
 
-it("A snapshot file is compressed", () => {
-  expect(snapshot.length).toBeLessThan(0.8 * uncompressed.length);
+it("A snapshot file is compressed", async () => {
+  const compressed = await buffer(writeSnapshot(readSnapshot(inPieces(uncompressed))));
+  expect(compressed.length).toBeLessThan(0.8 * uncompressed.length);
 });
 
 describe("A file that is not a complete snapshot is refused, and leaves no files behind", () => {
@@ -138,7 +139,7 @@ describe("A file that is not a complete snapshot is refused, and leaves no files
         ]),
       "too large",
     ],
-    ["A file with a changed key", () => changed("216.1", "216.9"), "not in order|checksum"],
+    ["A file with a changed key", () => changed("key 19.1", "key 19.9"), "not in order|checksum"],
   ])("%s is refused", async (_, bytes, words) => {
     await expect(install(bytes())).rejects.toThrow(new RegExp(words));
     expect(readdirSync(root).filter((name) => name === `node${made - 1}` || name.includes("unfinished"))).toEqual([]);

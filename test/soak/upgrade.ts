@@ -19,13 +19,11 @@ interface UpgradeOptions extends Shape, Pick<SoakOptions, "note"> {
   /** True: the last node keeps the previous release until after the vote, which is forced if that lacks the rules. */
   readonly leavesOneBehind?: boolean;
   readonly load?: LoadOptions;
-  /** The release with which the cluster begins; by default the previous one. With today's rules, it goes on after the vote. */
-  readonly from?: typeof PREVIOUS;
 }
 
 const withinMs = 360_000;
 const LACKS = `lacks version ${RULES_VERSION} of the rules of the chain, which is in force: install a newer release`;
-/** Stands for the previous release in the name of a package. A build has its number until the next release is made. */
+/** Stands for the previous release in the name of a package. */
 const PREVIOUS_PACKAGE = "previous";
 
 /** Makes the directories of a cluster with the command of a release. */
@@ -104,12 +102,11 @@ export class Machine {
 }
 
 export async function upgrade(options: UpgradeOptions): Promise<SoakReport> {
-  const { from = PREVIOUS } = options;
-  const skipped = whyNoPreviousRelease(from);
+  const skipped = whyNoPreviousRelease();
   if (skipped !== undefined) return { figures: {}, faults: [], skipped };
-  const previous = await previousRelease(from);
+  const previous = await previousRelease();
   // The chain begins below the newest rules, so that there is something to vote on.
-  const network = await makeWith(previous, options, ["--rules", String(Math.min(from.rules, RULES_VERSION - 1))]);
+  const network = await makeWith(previous, options, ["--rules", String(Math.min(PREVIOUS.rules, RULES_VERSION - 1))]);
   const machines = network.nodes.map((node, index) => new Machine(node, index < options.producers, previous));
   try {
     await Promise.all(machines.map((machine) => machine.type(["systemctl start cairn"])));
@@ -119,7 +116,7 @@ export async function upgrade(options: UpgradeOptions): Promise<SoakReport> {
         // The previous release opens the files unless it lacks their rules. Either way it must leave them intact.
         const last = network.nodes.at(-1) as NodeProcess;
         const started = last.start(["--with-parent"], previous);
-        if (from.rules < RULES_VERSION) await assert.rejects(started, new RegExp(LACKS));
+        if (PREVIOUS.rules < RULES_VERSION) await assert.rejects(started, new RegExp(LACKS));
         else assert.equal(await started.then(() => last.stop("SIGTERM")), 0);
         scene.faults.push(...(await verify(last)));
       };
@@ -130,7 +127,6 @@ export async function upgrade(options: UpgradeOptions): Promise<SoakReport> {
 }
 
 async function followGuide(machines: readonly Machine[], scene: Scene, options: UpgradeOptions): Promise<void> {
-  const { from = PREVIOUS } = options;
   const { restart, propose, approve, admit, close } = readCommands();
   const downgrade = restart.map((line) => line.replace(RELEASE, PREVIOUS_PACKAGE));
   const { network, load, figures } = scene;
@@ -158,7 +154,7 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
   const before = (await producersOf(first.process)).versions;
   await step("upgrade and downgrade of a node", async () => {
     await first.type(restart);
-    await expectReleases(network, first, from);
+    await expectReleases(network, first);
     await first.type(downgrade);
   });
   await step("rolling restart", async () => {
@@ -170,7 +166,7 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
 
   const inForce = new RegExp(`version ${RULES_VERSION} of the rules is in force from block \\d+`);
   if (behind !== undefined) await expectFollowing(behind, first);
-  const isLeftOut = behind !== undefined && from.rules < RULES_VERSION;
+  const isLeftOut = behind !== undefined && PREVIOUS.rules < RULES_VERSION;
   if (isLeftOut)
     await assert.rejects(first.type(propose), { message: new RegExp(`would stop: ${behind.process.node.name}\n`) });
   await step("vote on the rules", () => decide(propose, isLeftOut ? "--force" : "", inForce));
@@ -184,7 +180,7 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
   }
 
   await step("downgrade after the vote", async () => {
-    if (from.rules < RULES_VERSION) await assert.rejects(first.type(downgrade), new RegExp(LACKS));
+    if (PREVIOUS.rules < RULES_VERSION) await assert.rejects(first.type(downgrade), new RegExp(LACKS));
     else await first.type([...downgrade, ...restart.slice(0, 1)]);
     await first.type(restart.slice(1));
   });
@@ -221,20 +217,16 @@ async function expectFollowing({ process: old }: Machine, { process: upgraded }:
 }
 
 /** Waits until the new node lists the release and the rules of every node, and an old node lists the new node's build. */
-async function expectReleases(
-  network: NetworkProcesses,
-  { process: asked }: Machine,
-  from: typeof PREVIOUS,
-): Promise<void> {
+async function expectReleases(network: NetworkProcesses, { process: asked }: Machine): Promise<void> {
   const { version: build } = (await asked.fetchStatus()).node;
   const nodesAt = async ({ url }: NodeProcess) => ((await (await fetch(`${url}/v1/nodes`)).json()) as Nodes).nodes;
   const old = network.nodes.find((node) => node !== asked) as NodeProcess;
   const { version: oldBuild } = (await old.fetchStatus()).node;
-  assert.ok(oldBuild.startsWith(`${from.release}+`) && oldBuild !== build, `${oldBuild} is the previous release`);
+  assert.ok(oldBuild.startsWith(`${PREVIOUS.release}+`) && oldBuild !== build, `${oldBuild} is the previous release`);
   await poll("each release knows the other", withinMs, async () => {
     const listed = (await nodesAt(asked)).map(({ version, understands }) => `${version} ${understands?.rules}`);
     const expected = network.nodes.map((node) =>
-      node === asked ? `${build} ${RULES_VERSION}` : `${oldBuild} ${from.rules}`,
+      node === asked ? `${build} ${RULES_VERSION}` : `${oldBuild} ${PREVIOUS.rules}`,
     );
     const isKnown = (await nodesAt(old)).some(({ version }) => version === build);
     return (isKnown && listed.join() === expected.join()) || undefined;

@@ -25,7 +25,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
 
   test("The saved proofs and the signed snapshot verify", async () => {
     await cairn("tx verify transaction-proof.json --genesis genesis.json");
-    await cairn('kv verify value-proof.json --genesis genesis.json --collection orders --key "wall"');
+    await cairn('tx verify value-proof.json --genesis genesis.json --collection orders --key "wall"');
     await cairn("snapshot verify signed.snapshot --genesis genesis.json");
   });
 

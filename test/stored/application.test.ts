@@ -43,7 +43,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
 
   test("The saved proofs hold", async () => {
     await cairn(`tx verify transaction-proof.json ${GENESIS}`);
-    if (isPacked) await cairn(`kv verify value-proof.json ${GENESIS} --collection notes --key "c"`);
+    if (isPacked) await cairn(`tx verify value-proof.json ${GENESIS} --collection notes --key "c"`);
   });
 
   test("The signed snapshot verifies, and a node from the newest snapshot has the notes", async () => {

@@ -17,6 +17,7 @@ import { logProgress, runAsScript } from "../../tools/script.ts";
 import { makeAgreements } from "./makeAgreements.ts";
 import { makeApplication } from "./makeApplication.ts";
 import { makeDocuments } from "./makeDocuments.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
 
 const KINDS = ["raft", "vsr", "bft", "killed", "application", "agreements", "documents"] as const;
 type Kind = (typeof KINDS)[number];
@@ -33,6 +34,12 @@ export interface Answers {
 
 const archiveOf = (release: string, kind: string): string =>
   fileURLToPath(new URL(`${release}/${kind}.tar.gz`, import.meta.url));
+
+/** Snapshots of one chain of `makeChain`, as release 0.8.0 serves them. The archives have the formats 2 and 4. */
+export const STORED_SNAPSHOTS = {
+  1: join(import.meta.dirname, "snapshots", "format1.snapshot"),
+  3: join(import.meta.dirname, "snapshots", "format3.snapshot"),
+};
 
 /** Returns the release and the kind of each archive. */
 export function storedArchives(): (readonly [release: string, kind: string])[] {
@@ -93,17 +100,16 @@ class Network {
     this.#dir = dir;
     const drafts = join(dir, "drafts");
     const shape = ["--producers", `${producers}`, "--followers", "1", "--engine", engine];
-    if (this.run("testnet", "--help").includes("--newest-rules")) shape.push("--newest-rules");
     this.run("testnet", drafts, ...shape, "--base-port", `${BASE_PORT}`);
     const genesis = JSON.parse(readFileSync(join(drafts, "node0", "genesis.json"), "utf8"));
     genesis.application.initialState = { "key-genesis": "first", "key-genesis-2": "second" };
     writeFileSync(join(dir, "genesis.json"), JSON.stringify(genesis));
     this.#nodes = Array.from({ length: producers + 1 }, (_, i) => `node${i}`);
     for (const [i, name] of this.#nodes.entries()) {
-      const key = ["--key", join(drafts, name, "node.key"), "--vote-record", "first"];
+      copyKeyInto(dir, join("drafts", name, "node.key"), name);
       const ports = ["--listen", `127.0.0.1:${BASE_PORT + 10 * i}`, "--http", `127.0.0.1:${BASE_PORT + 10 * i + 1}`];
-      const chain = ["--genesis", join(dir, "genesis.json"), "--peer", `127.0.0.1:${BASE_PORT}`];
-      this.run("init", join(dir, name), "--name", name, ...chain, ...key, ...ports);
+      const chain = [join(dir, "genesis.json"), "--yes", "--vote-record", "first", "--peer", `127.0.0.1:${BASE_PORT}`];
+      this.run("join", join(dir, name), "--name", name, ...chain, ...ports);
     }
     rmSync(drafts, { recursive: true });
   }

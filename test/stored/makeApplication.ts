@@ -49,7 +49,7 @@ export async function makeApplication(checkout: string, dir: string): Promise<vo
   }
   if (canPack) await cairn("pack ./notes.js --out notes.cairn");
   const application = canPack ? "./notes.cairn" : "./notes.js";
-  const flags = `--application ${application} --newest-rules --base-port ${APPLICATION_PORT}`;
+  const flags = `--application ${application} --base-port ${APPLICATION_PORT}`;
   await cairn(`testnet net --producers 1 --followers 1 ${flags}`);
   await cairn("keys generate author.key");
 

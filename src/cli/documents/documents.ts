@@ -83,7 +83,7 @@ export function statusCommand(id: string, flags: Flags["status"]): Promise<ExitS
     return printResult(
       flags,
       await documents.status(id, { copies: true }),
-      ({ record, state, copies = [], erasure }) => {
+      ({ record, state, copies = [], erasure = [] }) => {
         const holders = [...new Set(copies.map(({ organisation }) => organisation))].sort();
         return formatFields([
           ["state", state],
@@ -95,8 +95,7 @@ export function statusCommand(id: string, flags: Flags["status"]): Promise<ExitS
   });
 }
 
-function describeErasure(erasure: DocumentStatus["erasure"]): string {
-  if (erasure === undefined) return "unknown: a node of release 0.5.0 cannot confirm erasures";
+function describeErasure(erasure: NonNullable<DocumentStatus["erasure"]>): string {
   const listHolders = (isConfirmed: boolean): string =>
     erasure
       .filter(({ confirmed }) => confirmed === isConfirmed)

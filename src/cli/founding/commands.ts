@@ -1,6 +1,6 @@
 /** Declares the commands by which several organisations found a chain and join it: `member`, `found` and `join`. */
 import { type Command, Option } from "@commander-js/extra-typings";
-import { APPLICATION_HELP, collectRepeatedOption, type InferFlags } from "../flags.ts";
+import { APPLICATION_HELP, collectRepeatedOption, type InferFlags, createRulesOption } from "../flags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
@@ -50,7 +50,7 @@ export function addCommands(program: Command) {
       collectRepeatedOption,
     )
     .option("--open", "let every node that reaches a peer port read and write (default: only admitted nodes)")
-    .option("--rules <version>", "initial version of the rules (default: the newest)")
+    .addOption(createRulesOption())
     .option("--out <file>", "a new file", "genesis.json")
     .option("--json", "print JSON")
     .addHelpText("after", FOUND_HELP);

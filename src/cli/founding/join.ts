@@ -19,15 +19,7 @@ import { withStateProgress } from "../backup/progressLine.ts";
 import { confirm, printBeforeConfirm } from "../confirm.ts";
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import { type ExitStatus, unwrapDirectoryResult } from "../error.ts";
-import {
-  FETCHES_CODE_NOTE,
-  findInitialStateFile,
-  isVoteRecordLost,
-  LOST_RECORD_NOTE,
-  deriveNodeName,
-  readGenesis,
-  toNodeSettings,
-} from "../setup/init.ts";
+import { findInitialStateFile, deriveNodeName, readGenesis, toNodeSettings } from "../setup/init.ts";
 import { chooseApplicationForJoin, packGenesisCode, resolveApplicationChoice } from "../setup/project.ts";
 import { printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
@@ -35,6 +27,11 @@ import { FINGERPRINT_DIGITS, formatFingerprint, toGenesisSummaryJson, formatGene
 import { requireOrganisationInGenesis } from "./organisations.ts";
 import { getGenesisNotePath, getNodeNotePath, readSourcesNote, writeSourcesNote } from "./sourcesNote.ts";
 import { CODE_FOLDER } from "../../directory/codeFiles.ts";
+
+const LOST_RECORD_NOTE =
+  "its vote record counts as lost: as a producer it is `recovering` at first (docs/guides/recovery.md)";
+
+const FETCHES_CODE_NOTE = "when it first starts, it fetches the application's code from its peers";
 
 export async function joinCommand(dir: string, genesisFile: string, flags: Flags["join"]): Promise<ExitStatus> {
   tuneV8ForShortRuns();
@@ -123,6 +120,17 @@ function requireMatchingFingerprint(file: string, genesis: GenesisFile, given: s
   if (genesis.chainId.startsWith(digits)) return;
   const what = `${file} has the fingerprint ${formatFingerprint(genesis)}, not ${given}`;
   throw new Failure("refused", `${what}: it is a different genesis, or was altered. Nothing was changed`);
+}
+
+/**
+ * Whether a reused key's vote record (the producer's persisted votes) counts as lost. Throws without `--vote-record`,
+ * since a producer that lacks its record could vote twice.
+ * @param doubt why the key may have been used before, for the error message
+ */
+function isVoteRecordLost(voteRecord: Flags["join"]["voteRecord"], doubt: string): boolean {
+  if (voteRecord !== undefined) return voteRecord === "lost";
+  const what = `${doubt}: has a node run with this key on this chain before?`;
+  throw new Failure("invalid", `${what} If so, or in doubt: --vote-record lost; if it never has: --vote-record first`);
 }
 
 function inferVoteRecordMode(unused: UnusedKey | undefined): "first" | undefined {

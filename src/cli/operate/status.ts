@@ -159,7 +159,7 @@ function formatSyncStatus({
 }
 
 function formatDocumentStorage(documents: NonNullable<NodeStatus["documents"]>): string {
-  const { organisations, current, held, bytes, fetching, missing, overQuota, absent, uploads = 0 } = documents;
+  const { organisations, current, held, bytes, fetching, missing, overQuota, absent, uploads } = documents;
   const files = `${held} files, ${bytes} bytes${uploads > 0 ? `, ${uploads} uploads` : ""}`;
   if (organisations.length === 0) return `${files}, for no organisation`;
   const names = toPrintable(organisations.join(", "));

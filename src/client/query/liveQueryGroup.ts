@@ -149,10 +149,7 @@ class LiveQueryGroup {
     }
   }
 
-  /**
-   * Polls all queries with one request. Resolves with false if no node answers the batch (release 0.4.0 lacks batch
-   * polling).
-   */
+  /** Polls all queries with one request. Resolves with false if no node answers the batch. */
   async #pollBatch(): Promise<boolean> {
     const asked = [...this.#members.keys()];
     if (!(await this.#streamWithFailover(true))) return false;

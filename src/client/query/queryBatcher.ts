@@ -21,10 +21,7 @@ const TIMEOUT_MIN_MS = 2_000;
  * batching itself.
  */
 const LINEARIZABLE_READ_ERRORS = /"code":"(?:NO_LEADER|NO_QUORUM|BEHIND)"/;
-/**
- * How long batching stays off for a node that failed to answer a batch, such as release 0.4.0, which lacks the
- * endpoint.
- */
+/** How long batching stays off for a node that failed to answer a batch, as behind a proxy that refuses the route. */
 const BATCHING_PAUSE_MS = 60_000;
 
 interface WaitingQuery {

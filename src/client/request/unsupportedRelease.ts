@@ -1,9 +1,7 @@
-/**
- * Detects nodes older than release 0.4.0, which clients and commands do not support. Only a node's status reports its
- * release.
- */
+/** Detects nodes that are too old for the client and the commands. Only a node's status reports its release. */
 import { ClientError } from "../errors.ts";
 import { isObject, parseJson } from "../../../base/jsonGuards.ts";
+import { findOutdatedRelease, OLDEST_PEER } from "../../../base/supportedReleases.ts";
 import type { HttpCaller } from "./httpRequest.ts";
 import type { PooledNode } from "./nodePool.ts";
 
@@ -12,12 +10,12 @@ const OLD_RELEASE_ERROR_CODES = new Set(["ANSWER_INVALID", "NOT_FOUND", "METHOD_
 const STATUS_TIMEOUT_MS = 3_000;
 const STATUS_BYTES = 1024 * 1024;
 
-/** Returns an error message if a node's status reports a release older than 0.4.0, and otherwise undefined. */
+/** Returns an error message if a node's status reports a release that is too old, and otherwise undefined. */
 export function describeUnsupportedRelease(status: unknown): string | undefined {
   const { version } = isObject(status) && isObject(status["node"]) ? status["node"] : {};
-  const release = typeof version === "string" ? /^0\.[0-3]\.\d{1,3}/.exec(version)?.[0] : undefined;
+  const release = typeof version === "string" ? findOutdatedRelease(version) : undefined;
   const remedy = "upgrade the node, or use the client and commands of its release";
-  return release && `the node runs release ${release}, and 0.4.0 or later is needed; ${remedy}`;
+  return release && `the node runs release ${release}, and ${OLDEST_PEER.release} or later is needed; ${remedy}`;
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
  * How long a call lives. A transaction is signed once, so its expiry is chosen to last almost until its caller's deadline.
- * The chain's limit `expiryAheadMs` is undefined until a node has reported it, which nodes up to 0.6.0 do not.
+ * The chain's limit `expiryAheadMs` is undefined until a node has reported it.
  */
 
 /** Lifetime for a caller who waits less, or if the chain's limit is unknown, ms. */

@@ -26,11 +26,11 @@ type Page = AnswerAt<typeof SCHEDULED_PATH>;
 export async function renderScheduledWorkView(): Promise<View> {
   const sections = await Promise.all([
     renderSection("Failed", "call", ["Call", "Error", "Failed"], async (failedCursor) => {
-      const { failed = [], nextFailed } = await fetchJson(buildRequestPath(SCHEDULED_PATH, { failedCursor, limit }));
+      const { failed, nextFailed } = await fetchJson(buildRequestPath(SCHEDULED_PATH, { failedCursor, limit }));
       return { rows: failed.map(renderFailedCallRow), next: nextFailed };
     }),
     renderSection("Jobs", "job", ["Job", "Progress", "Started"], async (jobCursor) => {
-      const { jobs = [], nextJob } = await fetchJson(buildRequestPath(SCHEDULED_PATH, { jobCursor, limit }));
+      const { jobs, nextJob } = await fetchJson(buildRequestPath(SCHEDULED_PATH, { jobCursor, limit }));
       return { rows: jobs.map(renderJobRow), next: nextJob };
     }),
     renderSection("Waiting", "call", ["Call", "Runs", "Due"], async (cursor) => {

@@ -5,10 +5,10 @@ import { renderAuthorLink } from "../application/authors.ts";
 import { type Child, createElement, renderUntrustedName, getPageElement, renderRow, renderTable } from "../dom.ts";
 
 export function showStepUsage({ usage }: Status): void {
-  getPageElement("usage").hidden = usage === undefined || usage.steps === 0;
+  getPageElement("usage").hidden = usage.steps === 0;
   const tables = getPageElement("usage-tables");
   // The tables are not replaced while one of their links has the focus.
-  if (usage === undefined || tables.contains(document.activeElement)) return;
+  if (tables.contains(document.activeElement)) return;
   const makeRow = (name: Child, steps: number, ...more: readonly number[]): HTMLElement =>
     renderRow(
       name,

@@ -63,10 +63,7 @@ export function packChainWrite(write: ChainWrite): ArrayBuffer {
   return packer.finish();
 }
 
-/**
- * Whether the write needs the trailing fields. They are optional because journals of release 0.3.0 lack them, and that
- * release ignores them.
- */
+/** Whether the write needs the trailing fields. They are optional because journals of release 0.3.0 lack them. */
 function hasOptionalFields({ replaces, signedUpTo }: ChainWrite): boolean {
   return replaces !== undefined || signedUpTo !== undefined;
 }

@@ -2,14 +2,13 @@
  * The table `long_values` of state.db has the values that do not fit into a row of the table `state`, which has their
  * ids instead. A longer row of `state` would take an overflow page of its own, which every search past it reads.
  *
- * Files that releases up to 0.6.0 have made lack the table, and keep all values in `state`.
+ * A file of format 1 keeps all values in `state`, and may lack the table until a writer opens it.
  */
 import Database from "better-sqlite3";
 import type { Connection } from "../connection.ts";
 
-/** The format of a state.db from its first long value on. Releases up to 0.6.0 refuse it, and would misread the ids. */
-export const LONG_VALUES_FORMAT = 2;
-export const LONG_VALUES_SCHEMA = "CREATE TABLE long_values (id INTEGER PRIMARY KEY, content BLOB NOT NULL);";
+export const LONG_VALUES_SCHEMA =
+  "CREATE TABLE IF NOT EXISTS long_values (id INTEGER PRIMARY KEY, content BLOB NOT NULL);";
 /** The SQL condition for a row of `state` that has an id in place of its value. */
 const HAS_LONG_VALUE = "typeof(value) = 'integer'";
 
@@ -45,7 +44,6 @@ export function createEntryWriter(connection: Connection): (key: Uint8Array, val
     if (value === null) remove.run(key);
     else put.run(key, value);
   };
-  if (!hasTable(connection)) return writeRow;
 
   // These two leave a row with an id alone, so that a short entry takes one statement.
   const putShort = connection.prepare(`${upsert} WHERE NOT ${HAS_LONG_VALUE}`);
@@ -54,14 +52,11 @@ export function createEntryWriter(connection: Connection): (key: Uint8Array, val
   const updateLong = connection.prepare(`UPDATE long_values SET content = ? WHERE ${ofKey}`);
   const removeLong = connection.prepare(`DELETE FROM long_values WHERE ${ofKey}`);
   const insertLong = connection.prepare("INSERT INTO long_values (content) VALUES (?)");
-  const raiseFormat = connection.prepare(`UPDATE meta SET value = ${LONG_VALUES_FORMAT} WHERE key = 'format'`);
   return (key, value) => {
     if (value !== null && isLongEntry(key, value)) {
       if (updateLong.run(value, key).changes > 0) return;
-      // The id is a bigint, because a number would be stored as a real. The first row of a table gets the id 1.
-      const id = BigInt(insertLong.run(value).lastInsertRowid);
-      if (id === 1n) raiseFormat.run();
-      writeRow(key, id);
+      // The id is a bigint, because a number would be stored as a real.
+      writeRow(key, BigInt(insertLong.run(value).lastInsertRowid));
     } else if ((value === null ? removeShort.run(key) : putShort.run(key, value)).changes === 0) {
       removeLong.run(key);
       writeRow(key, value);

@@ -163,11 +163,11 @@ test.each([
   expect(["json", "state"].filter((ending) => existsSync(join(root, `refused/genesis.${ending}`)))).toEqual([]);
 });
 
-test("Under earlier rules a large state stays in the genesis, and clients can ask for the genesis without it", async () => {
-  await found("earlier", "--initial-state large.json --rules 5");
-  await must(`join early earlier/genesis.json --yes --listen 127.0.0.1:${PORT + 40} --http 127.0.0.1:${PORT + 41}`);
-  await withNode("early", async (client) => {
-    expect(await client.genesis()).toEqual(read("earlier/genesis.json"));
+test("Clients can ask for the genesis without its initial state", async () => {
+  await found("inline", '--initial-state {"a":"b"}');
+  await must(`join reader inline/genesis.json --yes --listen 127.0.0.1:${PORT + 40} --http 127.0.0.1:${PORT + 41}`);
+  await withNode("reader", async (client) => {
+    expect(await client.genesis()).toEqual(read("inline/genesis.json"));
     expect((await client.genesis({ initialState: false })).application).toEqual({ name: "kv", version: 2 });
   });
 });

@@ -82,7 +82,7 @@ test("propose --upgrade leaves the sources alone if the chain was founded with a
 test("A member may name the sources, if they give the code of the genesis", { tags: ["release"] }, async () => {
   const { root, write, cairn, found } = await openProject();
   const { code } = JSON.parse((await found()).out).application;
-  expect(await cairn("init reader --genesis out/genesis.json --application ./shop.js")).toMatchObject({ status: 0 });
+  expect(await cairn("join reader out/genesis.json --yes --application ./shop.js")).toMatchObject({ status: 0 });
   write("north/config.toml", '[application]\nmodule = "../shop.js"\n');
   expect(await cairn("join north out/genesis.json --yes")).toMatchObject({ status: 0 });
   for (const dir of ["reader", "north"]) expect(listCodeHashes(join(root, dir), "installed")).toEqual([code]);
@@ -91,9 +91,13 @@ test("A member may name the sources, if they give the code of the genesis", { ta
 });
 
 test("found warns, and names no code, where the application cannot run isolated", { tags: ["release"] }, async () => {
-  const { out, err } = await (await openProject()).found(" --rules 5");
+  const { root, write, found } = await openProject();
+  mkdirSync(join(root, "node_modules", "host"), { recursive: true });
+  write("node_modules/host/index.js", 'exports.name = require("node:os").hostname();');
+  write("shop.js", `import "host"; ${SOURCE}`);
+  const { out, err } = await found();
   expect(JSON.parse(out).application).toEqual({ name: "shop", version: 1 });
-  expect(err).toMatch(/cannot run as isolated code: that needs version 6[^]*is trusted code/);
+  expect(err).toMatch(/cannot run as isolated code: [^]*node:os[^]*is trusted code/);
 });
 
 test.each(["state.json", "state.jsonl"])(

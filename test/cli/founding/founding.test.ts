@@ -128,7 +128,7 @@ test("Founding a chain refuses invalid members, limits and initial states, and s
     ["--limit blockBytes", "NAME=VALUE"],
     ['--initial-state {"price":12.5}', "as a string"],
     ["--initial-state [1]", "must be an object"],
-    ["--rules 4", "--open"],
+    ["--rules 7", "a new chain needs version 8 of the rules"],
   ] as const)
     expect(await cairn(`found ${FILES} ${flags} --name trade --out new.json`), flags).toMatchObject(refusal(2, text));
   expect(existsSync(path("new.json"))).toBe(false);

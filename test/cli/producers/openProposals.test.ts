@@ -15,6 +15,7 @@ import { computeProposalId, createSignedProposal } from "../../../consensus/goss
 import { writeAtomically } from "../../../src/system/atomicFile.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { backdateRules } from "../../fixtures/nodeDirectories.ts";
 
 const root = scratchDirectory();
 const PATIENCE = { timeout: 60_000, interval: 20 };
@@ -40,10 +41,13 @@ const json = async (line: string) => JSON.parse((await cairn(`${line} --json`)).
 const asked = (index: number): string => `--url ${nodes[index]?.url}`;
 
 beforeAll(async () => {
-  const plan = { name: "open", rules: 1, engine: "raft", producers: 3, followers: 0, hosts: ["127.0.0.1"] } as const;
+  const plan = { name: "open", engine: "raft", producers: 3, followers: 0, hosts: ["127.0.0.1"] } as const;
   const limits = { signaturesRequired: true };
   const made = createNetwork(join(root, "net"), { ...plan, basePort: await reservePorts(), time: Date.now(), limits });
-  expect(made.ok).toBe(true);
+  backdateRules(
+    made.value.map(({ dir }) => dir),
+    1,
+  );
   nodes.push(...(await Promise.all([0, 1, 2].map(start))));
   await everywhere((api) => api.status().consensus.quorum?.voting === 3 && api.status().sync.state === "synced");
 });

@@ -52,6 +52,6 @@ it(
 it("A saved answer with a full page can be checked", { tags: ["release"] }, async () => {
   const file = join(root, "page.json");
   writeFileSync(file, await (await fetch(`${node.url}/v1/collections/pages?proof=true`)).text());
-  const { status, err } = await answerOf(["kv", "verify", file, "--genesis", node.genesisFile], root);
+  const { status, err } = await answerOf(["tx", "verify", file, "--genesis", node.genesisFile], root);
   expect(status, err).toBe(0);
 });

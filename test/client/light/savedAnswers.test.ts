@@ -102,7 +102,7 @@ async function verdicts(name: string, flags: readonly string[] = [], file = file
   const path = join(root, "file.json");
   writeFileSync(path, JSON.stringify(file));
   const args = [path, "--genesis", saved.get(name)?.node.genesisFile as string, ...flags];
-  const ours = await cairn("kv", "verify", ...args, "--json");
+  const ours = await cairn("tx", "verify", ...args, "--json");
   return runPython === undefined ? [ours] : [ours, await runPython(args)];
 }
 

@@ -189,9 +189,9 @@ describe("proofs of the state", () => {
       writeFileSync(genesis, JSON.stringify(chain.genesis.value));
       return content;
     };
-    const verify = () => answerOf(["kv", "verify", file, "--genesis", genesis], root);
+    const verify = () => answerOf(["tx", "verify", file, "--genesis", genesis], root);
 
-    it("`cairn kv verify` tells the value of a key, that there is none, or all entries of a range", async () => {
+    it("`cairn tx verify` tells the value of a key, that there is none, or all entries of a range", async () => {
       const { proof } = await saved(key);
       const [entry] = (proof as StateProof).entries;
       const version = Buffer.from(entry?.value ?? "", "base64url").readBigUInt64BE();

@@ -87,7 +87,7 @@ class Nodes {
   }
 }
 
-it("A producer reports the chain's time while that is ahead of the clocks, because leaders of 0.3.0 wait for it", () => {
+it("A producer keeps and reports the common time while the chain is ahead of the clocks", () => {
   const [self, other] = ["0", "1"].map((digit) => digit.repeat(64)) as [string, string];
   const clocks = { now: () => 5_000, getWallTime: () => TRUE_TIME };
   const ledger = {
@@ -96,7 +96,7 @@ it("A producer reports the chain's time while that is ahead of the clocks, becau
   };
   const time = new CommonTime({ self }, clocks, {}, ledger, () => ({ hasQuorum: hasMajority }));
   time.onClockReading(other, { clock: TRUE_TIME, time: TRUE_TIME });
-  expect([time.now, time.reading.time]).toEqual([TRUE_TIME, TRUE_TIME + HOUR_MS]);
+  expect([time.now, time.reading.time]).toEqual([TRUE_TIME, TRUE_TIME]);
 });
 
 it.each([

@@ -57,7 +57,7 @@ test("backups, exports and followers execute each block with its own file", { ti
   }
 
   const follower = async (i: number, file: string, ...installed: string[]) => {
-    await cairn(`init f${i} ${GENESIS} --application ${file}.cairn ${places(i)}`);
+    await cairn(`join f${i} a/genesis.json --yes --application ${file}.cairn ${places(i)}`);
     for (const each of installed) await cairn(`code install f${i} ${each}.cairn`);
     return start(join(root, `f${i}`));
   };
@@ -102,11 +102,9 @@ test("a follower that has joined with a file that its chain never names stops wh
   for (const [name, { bytes }] of Object.entries({ two, draft })) writeFileSync(join(root, name), bytes);
   const cairn = (words: string) => answerOf(words.split(" "), root);
   await cairn(`init a --application ./two --listen 127.0.0.1:${port} --http 127.0.0.1:0`);
-  await cairn(
-    `init b --genesis a/genesis.json --application ./draft --listen 127.0.0.1:${port + 1} --http 127.0.0.1:0`,
-  );
+  await cairn(`join b a/genesis.json --yes --application ./draft --listen 127.0.0.1:${port + 1} --http 127.0.0.1:0`);
   const peer = `--peer 127.0.0.1:${port + 1} --listen 127.0.0.1:0 --http 127.0.0.1:0`;
-  await cairn(`init c --genesis a/genesis.json --application ./draft ${peer}`);
+  await cairn(`join c a/genesis.json --yes --application ./draft ${peer}`);
   const [{ api }] = [await start(join(root, "b")), await start(join(root, "c"))];
   // Another new follower says nothing about the code in force.
   await until(() => api.peers().some(({ phase }) => phase === "idle"));

@@ -11,6 +11,7 @@ import { packOnce } from "../../fixtures/packOnce.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { blocksOf, readGuide } from "../guides/page.ts";
 import { start } from "./builtNode.ts";
+import { copyKeyInto } from "../../fixtures/nodeDirectories.ts";
 
 const BASE_PORT = await reservePorts();
 const root = scratchDirectory();
@@ -30,9 +31,8 @@ test("A call that waits during a recovery runs on the new chain, and every reade
   await Promise.all([first.stop(), second.stop()]);
 
   await cairn("recover net/node0 --lost node1 --producer node0 --confirm");
-  await cairn(
-    "init new --genesis recovered/genesis.json --key net/node0/node.key --vote-record first --application auctions-1.cairn",
-  );
+  copyKeyInto(root, "net/node0/node.key", "new");
+  await cairn("join new recovered/genesis.json --yes --vote-record first --application auctions-1.cairn");
   copyFileSync(join(root, "net/node0/config.toml"), join(root, "new/config.toml"));
   const { client, url, stop } = await start(join(root, "new"));
   const events = client.for("auctions").events({ from: 0 });

@@ -8,6 +8,7 @@ import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { isolatedToy, packedToy } from "../../node/code/packedToy.ts";
 import { start } from "./startedNode.ts";
+import { backdateRules } from "../../fixtures/nodeDirectories.ts";
 
 type Started = Awaited<ReturnType<typeof start>>;
 const until = (isSo: () => boolean) => vi.waitUntil(isSo, 60_000);
@@ -55,11 +56,10 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
     unfit: isolatedToy(4, 5, [], 'throw new Error("broken");'),
   };
   const { root, port, run, cairn, installedIn } = await folderWith(files);
-  const refused = { status: 2, err: expect.stringContaining("cairn pack --trusted") };
-  expect(await run("init early --rules 5 --application files/one")).toMatchObject(refused);
   expect((await run("init early --application files/unfit")).err).toContain("cannot be loaded");
-  await cairn(`testnet net --producers 3 --rules 5 --application files/trusted --base-port ${port}`);
+  await cairn(`testnet net --producers 3 --application files/trusted --base-port ${port}`);
   const dirOf = (i: number): string => join(root, "net", `node${i}`);
+  backdateRules([0, 1, 2].map(dirOf), 5);
   const [a, b, c] = (await Promise.all([0, 1, 2].map((i) => start(dirOf(i))))) as [Started, Started, Started];
   await reaches(c, await write(a));
 
@@ -137,7 +137,7 @@ test("nobody names isolated code to join a private chain, or to restore, import 
   for (const name of ["two", "three"]) await cairn(`producers propose a b --application files/${name}`);
   const height = await write(a);
 
-  const { key } = JSON.parse((await cairn(`init f --genesis genesis.json ${places(2)} --json`)).out);
+  const { key } = JSON.parse((await cairn(`join f genesis.json --yes ${places(2)} --json`)).out);
   let doing = "";
   const starting = start(join(root, "f"), (now) => void (doing = now));
   await until(() => doing.includes("cairn followers admit"));
@@ -173,7 +173,7 @@ test("a node fetches the trusted code of its genesis, and does not run it withou
   const { root, cairn, places } = await folderWith({ trusted });
   await cairn(`init a --application files/trusted ${places(0)}`);
   cpSync(join(root, "a", "genesis.json"), join(root, "genesis.json"));
-  await cairn(`init b --genesis genesis.json ${places(1)}`);
+  await cairn(`join b genesis.json --yes ${places(1)}`);
   const a = await start(join(root, "a"));
   await expect(start(join(root, "b"))).rejects.toThrow(/began with trusted code.*cairn code install/);
   await cairn(`code install b ${trusted.code}`);

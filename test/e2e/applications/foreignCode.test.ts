@@ -92,7 +92,7 @@ step(
     await cairn("found a/a.member.json b/b.member.json --name c --engine raft --application one");
     await cairn(`join a genesis.json --application one --http 127.0.0.1:${port + 1}`);
     await cairn(`join b genesis.json --http 127.0.0.1:${port + 7}`);
-    await cairn("init follower --genesis genesis.json");
+    await cairn("join follower genesis.json --yes");
     const nodes = await Promise.all([start(join(root, "a")), start(join(root, "b"))]);
     for (const { stop } of nodes) onStepFinished(stop);
     const [{ url, awaitStored }] = nodes;

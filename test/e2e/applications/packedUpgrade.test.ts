@@ -111,7 +111,7 @@ test(
     // A node that was away, and a new node with the newest file alone, need no source files.
     for (const name of Object.keys(SOURCES)) rmSync(join(root, name));
     const places = `--listen 127.0.0.1:${port + 30} --http 127.0.0.1:${port + 31}`;
-    await cairn(`init net/node3 --genesis net/node0/genesis.json --application ${second.file} ${places}`);
+    await cairn(`join net/node3 net/node0/genesis.json --yes --application ${second.file} ${places}`);
     const [back, joined] = [await start(dirOf(2)), await start(dirOf(3))];
     await waitsForCode(back);
     await until(() => back.api.code?.(second.code) !== undefined);

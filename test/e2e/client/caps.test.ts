@@ -9,10 +9,15 @@ import { CAIRN } from "../../../tools/network/processes.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts } from "../../fixtures/resources.ts";
 import { makeWith } from "../../soak/upgrade.ts";
+import { backdateRules } from "../../fixtures/nodeDirectories.ts";
 
 test("A proposal caps a member, and another one ends the cap", async () => {
   const shape = { engine: "bft", producers: 2, followers: 0, port: await reservePorts() } as const;
-  const network = await makeWith(CAIRN, shape, ["--rules", "6"]);
+  const network = await makeWith(CAIRN, shape);
+  backdateRules(
+    network.nodes.map(({ node }) => node.dir),
+    6,
+  );
   onTestFinished(async () => {
     await network.stopAll("SIGKILL");
   });

@@ -12,6 +12,7 @@ import { CairnClient, ClientError } from "../../../src/client/index.ts";
 import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { TEST_SEED as seed } from "../../fixtures/seed.ts";
+import { copyKeyInto } from "../../fixtures/nodeDirectories.ts";
 
 const numbers = await fc.sample(fc.noBias(fc.nat(1_000_000)), { numRuns: 10_000, seed });
 let drawn = 0;
@@ -186,7 +187,8 @@ test(`A consumer misses only what errors name, and repeats nothing (seed ${seed}
   const key = (await cairn("keys generate new.key")).trim();
   await cairn(`recover ${follower.node.dir} --lost ${name} --producer ${key},new,${address} --confirm`);
   const listening = `--listen ${address} --http ${new URL(url).host}`;
-  await cairn(`init new --genesis recovered/genesis.json --key new.key --vote-record first ${listening}`);
+  copyKeyInto(root, "new.key", "new");
+  await cairn(`join new recovered/genesis.json --yes --vote-record first ${listening}`);
   await Promise.all([recovered.start(), follower.start()]);
   await cairn(`wait --until votes --url ${url}`);
   const before = written.length;

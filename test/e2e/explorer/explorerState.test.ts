@@ -107,7 +107,7 @@ describe.skipIf(CHROMIUM === undefined)(`values on the page ${CHROMIUM === undef
       await (await saving).saveAs(proof);
       await page.close();
       expect(await judged()).toContain(offline);
-      const { status, out } = await answerOf(["kv", "verify", proof, "--genesis", genesis], root);
+      const { status, out } = await answerOf(["tx", "verify", proof, "--genesis", genesis], root);
       expect([status, out]).toEqual([0, expect.stringContaining(command)]);
     }
     const forged = readFileSync(proof, "utf8").replace(/"tree": "../, '"tree": "AA');

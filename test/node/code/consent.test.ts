@@ -64,10 +64,10 @@ const start = async (dir: string) => (await startStoppable(dir)).api;
 
 test("a new node is refused other code than the genesis names, before that code is evaluated", async () => {
   const { cairn } = await founded();
-  const other = await cairn("init b --genesis a/genesis.json --application ./OTHER");
+  const other = await cairn("join b a/genesis.json --yes --application ./OTHER");
   expect(other).toMatchObject({ status: 2, err: expect.stringContaining(`the genesis names (${FIRST.code})`) });
-  expect((await cairn("init b --genesis a/genesis.json")).err).toContain(`cairn code fetch ${FIRST.code}`);
-  expect(await cairn("init b --genesis a/genesis.json --application ./SECOND")).toMatchObject({ status: 0 });
+  expect((await cairn("join b a/genesis.json --yes")).err).toContain(`cairn code fetch ${FIRST.code}`);
+  expect(await cairn("join b a/genesis.json --yes --application ./SECOND")).toMatchObject({ status: 0 });
 });
 
 test("a node does not start with other code, with a changed file, or with a file that it has only received", async () => {
@@ -153,8 +153,7 @@ test.for<[string, (text: string) => string | Buffer]>([
 test("join and init load no unpacked code for a genesis that names a packed file", async () => {
   const { root, cairn } = await founded();
   writeFileSync(join(root, "toy.mjs"), `// sent by a member\n${Buffer.from(OTHER.bytes).toString()}`);
-  for (const command of ["join b a/genesis.json", "init b --genesis a/genesis.json"])
-    expect((await cairn(`${command} --application ./toy.mjs`)).err).toContain("is not the packed file");
+  expect((await cairn("join b a/genesis.json --application ./toy.mjs")).err).toContain("is not the packed file");
 });
 
 test("a running node forgets code whose consent was taken back, also beside a packed file in its settings", () => {

@@ -10,6 +10,7 @@ import { SILENT, startNode } from "../../../src/index.ts";
 import { loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
 import { encodePackedFile } from "../../../src/runtime/loading/packedFile.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
+import { backdateRules } from "../../fixtures/nodeDirectories.ts";
 import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 
 const FIRST = `import { application } from "cairn-ledger/application";
@@ -31,24 +32,11 @@ function pack(version: number, text: string) {
   );
 }
 
-function init(root: string, file: string, rules: number) {
-  return answerOf(`init a --application ./${file} --rules ${rules} --listen ${ADDRESS}`.split(" "), root);
-}
-
-test.each([
-  { file: "toy.mjs", content: SECOND },
-  { file: "toy.cairn", content: pack(2, SECOND).bytes },
-])("A new chain needs rules 8 for logins in the trusted $file", async ({ file, content }) => {
-  const root = scratchDirectory();
-  writeFileSync(join(root, file), content);
-  expect(await init(root, file, 7)).toMatchObject({ status: 2, err: REFUSAL });
-  expect(await init(root, file, 8)).toMatchObject({ status: 0 });
-});
-
 test("A trusted version with logins passes its trial only with rules 8", async () => {
   const root = scratchDirectory();
   writeFileSync(join(root, "toy.cairn"), pack(1, FIRST).bytes);
-  expect(await init(root, "toy.cairn", 7)).toMatchObject({ status: 0 });
+  await answerOf(`init a --application ./toy.cairn --listen ${ADDRESS}`.split(" "), root);
+  backdateRules([join(root, "a")], 7);
   const second = pack(2, SECOND);
   writeCode(join(root, "a"), "installed", second);
   const read = unwrapDirectoryResult(readNodeDirectory(join(root, "a"), {}));

@@ -73,7 +73,7 @@ test("Founding shows its progress", () => {
 test("Each command that copies genesis.state shows the progress of checking it", async () => {
   const checking = "checking the state: 2 MB";
   expect(joining).toContain(checking);
-  expect(await watch("init follower --genesis genesis.json")).toContain(checking);
+  expect(await watch("join follower genesis.json --yes")).toContain(checking);
   await commitWrite(copyFounded("young"));
   // This node has no snapshot, so genesis.state is the only state that the commands read.
   expect(await watch("backup create young plain")).toContain(checking);

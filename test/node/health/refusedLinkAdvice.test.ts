@@ -7,7 +7,7 @@ import type { Refusal } from "../../../net/link/types.ts";
 import { collectConfigSources } from "../../../src/cli/setup/config.ts";
 import { diagnoseNode } from "../../../src/diagnosis/diagnose.ts";
 import type { Finding } from "../../../src/diagnosis/finding.ts";
-import { createNodeDirectory, readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
+import { writeNodeDirectory, readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
 import { parseGenesis } from "../../../src/directory/genesisFile.ts";
 import { generateNodeKey } from "../../../src/directory/keys.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
@@ -32,7 +32,7 @@ async function make(name: string, { time = 1_767_225_600_000, expected = founder
     name: "test",
     time,
     engine: "raft",
-    // These are the newest rules of release 0.2.0, whose peer is refused although it has them.
+    // A peer of release 0.5.0 is refused although it has these rules.
     rules: 4,
     producers,
     application: { name: "kv" },
@@ -46,7 +46,7 @@ async function make(name: string, { time = 1_767_225_600_000, expected = founder
     "http.readWithoutToken": false,
   };
   const key = isFounder ? founder : generateNodeKey();
-  expect(createNodeDirectory(join(root, name), { genesis: genesis.value, key, settings }).ok).toBe(true);
+  expect(writeNodeDirectory(join(root, name), { genesis: genesis.value, key, settings }).ok).toBe(true);
   return join(root, name);
 }
 
@@ -101,18 +101,16 @@ test("A node of another chain says so first, its doctor says all that it says, a
   expect(others).toMatchObject([{ severity: "notice" }]);
 });
 
-test("A peer of 0.2.0 is refused and told how to upgrade, although it has the rules in force, and one of 0.3.0 is not", async () => {
+test("A peer of 0.5.0 is refused and told how to upgrade, although it has the rules in force, and one of 0.8.0 is not", async () => {
   stops.push(stopAll);
   const peerWith = (seed: number, name: string, features: readonly string[]) => {
     const init = { versionMajor: PROTOCOL_VERSION.major, chainId: producer.status().chainId, name, features };
     return startLinks({ seed, init });
   };
-  const old = await peerWith(1, "old", ["rules/4", "application/9", "reports/1"]);
-  const previous = await peerWith(2, "previous", ["rules/5", "application/9"]);
+  const old = await peerWith(1, "old", ["rules/7", "application/9", "reports/1"]);
+  const previous = await peerWith(2, "previous", ["rules/8", "application/9"]);
   for (const { links } of [old, previous]) links.setDialTarget(address);
-  const detail = expect.stringMatching(
-    /^"old" runs release 0\.2\.0.*install 0\.3\.0 or later.*earlier-releases\.md.*\)$/,
-  );
+  const detail = expect.stringMatching(/^"old" runs a release before 0\.8\.0.*upgrade "old".*upgrade\.md\)$/);
   const refusal = { reason: "wrongVersion", detail };
   await expect.poll(() => old.links.listConnectFailures()).toMatchObject([{ ...refusal, by: "peer" }]);
   expect(producer.refusedLinks().find(({ name }) => name === "old")).toMatchObject({ ...refusal, by: "us" });
@@ -122,7 +120,7 @@ test("A peer of 0.2.0 is refused and told how to upgrade, although it has the ru
   const findings: Finding[] = [];
   for await (const finding of diagnoseNode(dir, collectConfigSources({ set: [`p2p.peers=${old.address}`] })))
     findings.push(finding);
-  expect(findings.map(({ message }) => message).join()).toContain('"old" runs release 0.2.0');
+  expect(findings.map(({ message }) => message).join()).toContain('"old" runs a release before 0.8.0');
 });
 
 const REFUSAL: Omit<Refusal, "at"> = {

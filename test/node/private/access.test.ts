@@ -24,11 +24,8 @@ test("The doctor warns of closed HTTP on an open chain, and not on a chain of in
     await run(`init ${dir} ${flag} --application kv --listen 127.0.0.1:${port} --http 127.0.0.1:${port + 1}`);
     return (await run(`doctor ${dir} --token ${"a".repeat(32)} --set http.readWithoutToken=false`)).out;
   };
-  expect(await findings("open", "--newest-rules")).toMatch(
-    /warning +access +HTTP needs a token, but the chain is open/,
-  );
+  expect(await findings("open", "--engine raft")).toMatch(/warning +access +HTTP needs a token, but the chain is open/);
   expect(await findings("closed", "--private")).toMatch(/^(?!.*\baccess\b).*is consistent/s);
-  expect(await run("init other --genesis open/genesis.json --private")).toMatchObject({ status: 2 });
 });
 
 test("Closing a chain with earlier rules is refused with the rules that it needs", async () => {

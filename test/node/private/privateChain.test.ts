@@ -49,8 +49,12 @@ function directoryOf(name: Name) {
   return read.value;
 }
 
-function init(name: Name, flags = "--genesis first/genesis.json"): Promise<string> {
-  return cairn(`init ${name} --application kv --listen ${addressOf(name)} --http ${httpOf(name)} ${flags}`);
+function flagsOf(name: Name): string {
+  return `--application kv --listen ${addressOf(name)} --http ${httpOf(name)}`;
+}
+
+function joinChain(name: Name, ...flags: string[]): Promise<string> {
+  return cairn([`join ${name} first/genesis.json --yes`, flagsOf(name), ...flags].join(" "));
 }
 
 async function start(name: Name, listen = addressOf(name)): Promise<void> {
@@ -78,9 +82,9 @@ async function put(name: Name, key: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  await init("first", "--newest-rules");
-  for (const name of ["friend", "outsider", "second"] as const) await init(name);
-  await init("late", `--genesis first/genesis.json --peer ${addressOf("second")}`);
+  await cairn(`init first ${flagsOf("first")}`);
+  for (const name of ["friend", "outsider", "second"] as const) await joinChain(name);
+  await joinChain("late", `--peer ${addressOf("second")}`);
 });
 afterAll(() => Promise.all(NAMES.map(stop)));
 
@@ -287,7 +291,7 @@ async function rotateProducerKey(): Promise<void> {
 async function findRotatedProducer(): Promise<void> {
   await stop("second");
   await start("second", addressOf("first"));
-  await init("latest");
+  await joinChain("latest");
   const linkFindings = async (): Promise<Finding[]> =>
     JSON.parse((await run("doctor latest --json")).out).findings.filter(({ check }: Finding) => check === "links");
   await expect.poll(linkFindings, WAIT).toContainEqual(

@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { findIsolatedCallHandle, loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { packIsolated } from "../../../src/runtime/packing/packIsolated.ts";
-import { createGenesisFile } from "../../../src/directory/newGenesis.ts";
 import { buildProposal } from "../../../src/governance/buildProposal.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
@@ -67,9 +66,6 @@ it(
 
     const file = join(dir, "deep.cairn");
     writeFileSync(file, packed.bytes);
-    expect(createGenesisFile({ application: { module: file, packed }, rules: 6 } as never)).toMatchObject({
-      error: { path: "rules", message: expect.stringContaining("needs version 7") },
-    });
     const propose = (rules: number) => {
       const now = {
         terms: {},

@@ -8,9 +8,8 @@ import { blockId, CHAIN_ID } from "../fixtures.ts";
 
 const KEYS = Array.from({ length: 400 }, (_, i) => Buffer.from(sha256(Buffer.from(String(i)))));
 
-function openState(change = "") {
-  const dir = scratchDirectory();
-  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID).exec(change);
+function openState(dir = scratchDirectory()) {
+  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
   const tables = new StateTables(connection);
   const reader = StateReader.open(dir);
   onTestFinished(() => {
@@ -45,15 +44,28 @@ test("A long value leaves no row behind when it is replaced or deleted", () => {
   }
 });
 
+test("A new file has format 2", () => {
+  expect(openState().readFormat()).toBe(2);
+});
+
 test.each([
-  ["A new file", 2, ""],
-  ["A file of 0.6.0", 1, "DROP TABLE long_values"],
-])("%s has format 1, and format %i after its first long value", (_, format, change) => {
-  const { writeAll, readFormat, reader } = openState(change);
-  writeAll(Buffer.alloc(900));
-  expect(readFormat()).toBe(1);
-  writeAll(Buffer.alloc(2_000));
-  expect([readFormat(), reader.get(KEYS[0]!)?.length]).toEqual([format, 2_000]);
+  ["without the table of long values", "DROP TABLE long_values;"],
+  ["with an empty table of long values", ""],
+])("A file of format 1 %s is read as it is, and a writer raises it to format 2", (_, change) => {
+  const dir = scratchDirectory();
+  const [key, value] = [Buffer.from("old"), Buffer.alloc(2_000, "1")];
+  const old = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
+  old.exec(`${change} UPDATE meta SET value = 1 WHERE key = 'format'`);
+  old.prepare("INSERT INTO state VALUES (?, ?)").run(key, value);
+  old.close();
+  const before = StateReader.open(dir);
+  expect(before.get(key)).toEqual(value);
+  before.close();
+
+  const { writeAll, readFormat, reader, ask } = openState(dir);
+  writeAll(value);
+  expect([readFormat(), ask("SELECT count(*) FROM long_values")]).toEqual([2, KEYS.length]);
+  expect([reader.get(key), reader.get(KEYS[0]!)]).toEqual([value, value]);
 });
 
 test("A lost long value is damage, and no absent entry", () => {

@@ -54,13 +54,8 @@ function encodedEntry({ key, value }: { key: Buffer; value: Buffer }): Buffer[] 
   return [lengths, key, value];
 }
 
-const LAYOUTS = [
-  ["a new file", ""],
-  ["a file of 0.6.0", "DROP TABLE long_values"],
-];
-
-test.each(LAYOUTS)("Reads of %s answer as a sorted map would, after any changes", async (_, layout) => {
-  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID).exec(layout);
+test("Reads answer as a sorted map would, after any changes", async () => {
+  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
   const tables = new StateTables(connection);
   const reader = StateReader.open(dir);
   const property = fc.property(runs, fc.array(query, { minLength: 5, maxLength: 10 }), (batches, queries) => {
@@ -86,8 +81,8 @@ test.each(LAYOUTS)("Reads of %s answer as a sorted map would, after any changes"
   connection.close();
 });
 
-test.each(LAYOUTS)("A snapshot reads the large values of %s a few at a time", (_, layout) => {
-  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID).exec(layout);
+test("A snapshot reads the large values a few at a time", () => {
+  const connection = openDerivedWriter(getStateDbPath(dir), STATE_FORMAT, CHAIN_ID);
   const put = createEntryWriter(connection);
   for (let i = 0; i < 12; i++) put(Buffer.of(i), Buffer.alloc(3 * 1024 * 1024, i));
   const reader = StateReader.open(dir);

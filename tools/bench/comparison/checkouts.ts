@@ -19,14 +19,6 @@ export function collectCheckoutFlag(dir: string, earlier: readonly string[] | un
   return [...(earlier ?? []), resolve(dir)];
 }
 
-/**
- * Whether a checkout has the `accounts/v2` library, which is needed to set up a consortium. Releases before 0.4.0 lack
- * it.
- */
-export function supportsAccountsV2(checkout: string): boolean {
-  return existsSync(join(checkout, "dist", "src", "accounts", "v2"));
-}
-
 export async function importClientLibrary(checkout: string): Promise<Client> {
   return (await import(pathToFileURL(join(checkout, CLIENT)).href)) as Client;
 }

@@ -1,11 +1,11 @@
 /** `cairn bench ledgers`: compares a consortium of Cairn with Hyperledger Fabric, and with other checkouts of Cairn. */
 import { constants } from "node:os";
 import { join } from "node:path";
-import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
+import { Command } from "@commander-js/extra-typings";
 import { TERMINATION_SIGNALS } from "../../../src/system/signals.ts";
 import { duration, flag, type FlagsOf, integer, someOf } from "../flags.ts";
 import { defineBenchmark } from "../runner.ts";
-import { collectCheckoutFlag, supportsAccountsV2, makeColumnName, readVersion } from "../comparison/checkouts.ts";
+import { collectCheckoutFlag, makeColumnName, readVersion } from "../comparison/checkouts.ts";
 import { readProgramVersion } from "../comparison/serverProcesses.ts";
 import { makeReport } from "../comparison/report.ts";
 import { type ComparedSystem, measureInterleaved } from "../comparison/interleavedRuns.ts";
@@ -31,7 +31,7 @@ function makeCommand() {
     .option(
       "--cairn <dir>",
       "another built checkout, with its own commands and client and isolated code; repeatable",
-      addCheckoutWithAccounts,
+      collectCheckoutFlag,
     )
     .option(
       "--fabric <dir>",
@@ -69,12 +69,6 @@ Examples:
   cairn bench ledgers --systems isolated --cairn ../before
   cairn bench ledgers --fabric ../fabric/bin --repeat 5 --json > report.json`,
     );
-}
-
-function addCheckoutWithAccounts(dir: string, earlier: readonly string[] | undefined): string[] {
-  const checkouts = collectCheckoutFlag(dir, earlier);
-  if (!supportsAccountsV2(dir)) throw new InvalidArgumentError("must be a checkout of release 0.4.0 or later");
-  return checkouts;
 }
 
 export const run = defineBenchmark(makeCommand, async (flags) => {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { OrderWorkload } from "../../consortium/orderWorkload.ts";
 import { Consortium } from "../../consortium/consortium.ts";
 import { NetworkProcesses, type NodeProcess, runProgram } from "../../network/processes.ts";
-import { type Client, COMMAND, supportsAccountsV2, importClientLibrary, readVersion } from "../comparison/checkouts.ts";
+import { type Client, COMMAND, importClientLibrary, readVersion } from "../comparison/checkouts.ts";
 import { makeOrder, ORDERS } from "../orders.ts";
 import { writeProject } from "../project.ts";
 import {
@@ -31,7 +31,7 @@ export async function createCairnSystem(name: string, checkout: string, kind: ke
   const client = await importClientLibrary(checkout);
   const { engine, producers } = NETWORKS[kind];
   const prepare = async ({ dir, basePort }: ClusterLocation, application: string, writer: Writer): Promise<Cluster> => {
-    const flags = `--engine ${engine} --producers ${producers} --followers 0 --base-port ${basePort} --newest-rules`;
+    const flags = `--engine ${engine} --producers ${producers} --followers 0 --base-port ${basePort}`;
     const args = [command, "testnet", "network", ...flags.split(" "), "--application", application];
     await runProgram(process.execPath, args, { cwd: dir });
     const { nodes } = NetworkProcesses.openDirectory(join(dir, "network"), basePort);
@@ -41,7 +41,7 @@ export async function createCairnSystem(name: string, checkout: string, kind: ke
     const consortium = await Consortium.bootstrap({ ...place, producers, followers: 0, checkout });
     return makeCluster(consortium.nodes, command, () => connectConsortiumWriter(client, consortium));
   };
-  const hasConsortium = engine === "bft" && supportsAccountsV2(checkout);
+  const hasConsortium = engine === "bft";
   return {
     name,
     version: await readVersion(checkout),

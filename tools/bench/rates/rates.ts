@@ -29,8 +29,6 @@ export interface RatesPlan {
   readonly loads: readonly ThroughputSettings[];
   readonly repeat: number;
   readonly basePort: number;
-  /** Whether to report the resource usage of the last cluster, which adds an idle wait of some seconds. */
-  readonly hasResources?: boolean;
 }
 
 interface Run extends ThroughputRow {
@@ -87,8 +85,7 @@ export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
     await withCluster({ ...spec, basePort, source }, async (leader, network) => {
       const measure = await warmUpCluster(plan, leader, network);
       for (const { load, runs } of cells) for (let i = 0; i < repeat / turns; i++) runs.push(await measure(load));
-      if (plan.hasResources === true && turn === turns && spec === networks.at(-1))
-        resources = await measureResources(network);
+      if (turn === turns && spec === networks.at(-1)) resources = await measureResources(network);
     });
   }
   const rows = measured.flatMap(({ spec, cells }) => cells.map(({ load, runs }) => buildRow(spec, load, runs)));

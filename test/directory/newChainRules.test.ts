@@ -1,0 +1,45 @@
+/** No way to make a chain gives it outdated rules, and a chain that has them still takes nodes. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { RULES_VERSION } from "../../chain/versions.ts";
+import { createNetwork } from "../../src/index.ts";
+import { answerOf } from "../fixtures/commandLine.ts";
+import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
+import { scratchDirectory } from "../fixtures/resources.ts";
+
+const PLAN = {
+  name: "c",
+  engine: "raft",
+  producers: 1,
+  followers: 0,
+  basePort: 1,
+  hosts: ["127.0.0.1"],
+  time: 0,
+} as const;
+const REFUSAL = expect.stringContaining("a new chain needs version 8 of the rules");
+
+const readGenesis = (root: string) => JSON.parse(readFileSync(join(root, "node0", "genesis.json"), "utf8"));
+
+test("createNetwork founds a chain under the newest rules", () => {
+  const root = scratchDirectory();
+  createNetwork(root, PLAN);
+  expect(readGenesis(root).rules).toBe(RULES_VERSION);
+});
+
+test("createNetwork refuses rules before version 8, and writes nothing", () => {
+  const root = scratchDirectory();
+  expect(createNetwork(root, { ...PLAN, rules: 7 })).toMatchObject({ error: { code: "RULES_OUTDATED" } });
+  expect(existsSync(join(root, "node0"))).toBe(false);
+});
+
+test("A genesis without rules founds no chain, but takes a follower and a producer that has lost its disk", async () => {
+  const root = scratchDirectory();
+  const cairn = (line: string) => answerOf(line.split(" "), root);
+  createNetwork(root, PLAN);
+  writeFileSync(join(root, "old.json"), JSON.stringify({ ...readGenesis(root), rules: undefined }));
+  copyKeyInto(root, "node0/node.key", "producer");
+  expect(await cairn("join producer old.json --yes --vote-record first")).toMatchObject({ status: 2, err: REFUSAL });
+  expect(await cairn("join producer old.json --yes --vote-record lost")).toMatchObject({ status: 0 });
+  expect(await cairn("join follower old.json --yes")).toMatchObject({ status: 0 });
+});
