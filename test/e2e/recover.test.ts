@@ -1,34 +1,36 @@
 /** Three of five real producers are lost with their disks, and a new chain continues where the old one ended. */
-import { spawnSync } from "node:child_process";
 import { copyFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { CAIRN, NetworkProcesses, NodeProcess, poll } from "../../tools/network/processes.ts";
+import { NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
+import { answerOfBuilt } from "../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
+import { EmbeddedNode } from "./applications/builtNode.ts";
 
 const root = scratchDirectory();
 
-function cairn(...args: string[]): { status: number | null; stdout: string; stderr: string } {
-  return spawnSync(process.execPath, [CAIRN, ...args], { cwd: root, encoding: "utf8" });
-}
-
+const cairn = (...args: string[]) => answerOfBuilt(args, root);
 const put = (node: NodeProcess, key: string, value: string) => cairn("kv", "put", key, value, "--url", node.url);
 
-function get(node: NodeProcess, key: string): { text: string; version: number } {
-  return JSON.parse(cairn("kv", "get", key, "--json", "--url", node.url).stdout) as { text: string; version: number };
+async function get(node: NodeProcess, key: string): Promise<{ text: string; version: number }> {
+  return JSON.parse((await cairn("kv", "get", key, "--json", "--url", node.url)).out);
 }
 
 test("when three of five producers are lost, the others go on with a follower and keep the chain", async () => {
-  const network = NetworkProcesses.create({
+  const made = NetworkProcesses.create({
     dir: join(root, "net"),
     producers: 5,
     followers: 1,
     basePort: await reservePorts(),
   });
+  // The node from which the chain is recovered has a process of its own.
+  const network = new NetworkProcesses(
+    made.nodes.map((each) => (each.node.name === "node3" ? each : new EmbeddedNode(each.node))),
+  );
   await network.startAll();
   const leader = await network.awaitLeader();
-  for (const key of ["kept", "changed"]) expect(put(leader, key, "old")).toMatchObject({ status: 0 });
+  for (const key of ["kept", "changed"]) expect(await put(leader, key, "old")).toMatchObject({ status: 0 });
   const last = await network.awaitConvergence();
   const lost = network.nodes.slice(0, 3);
   const left = network.nodes.slice(3);
@@ -42,19 +44,16 @@ test("when three of five producers are lost, the others go on with a follower an
 
   expect(await first.stop("SIGTERM")).toBe(0);
   const flags = [...lost.flatMap(({ node }) => ["--lost", node.name]), "--producer", "node3", "--producer", "node4"];
-  const asked = cairn("recover", "net/node3", ...flags);
-  expect([asked.status, asked.stdout]).toEqual([
-    2,
-    expect.stringMatching(/node4 .*answers.*\nnode5 +follower +answers/),
-  ]);
-  expect(cairn("recover", "net/node3", ...flags, "--confirm")).toMatchObject({ status: 0 });
+  const asked = await cairn("recover", "net/node3", ...flags);
+  expect([asked.status, asked.out]).toEqual([2, expect.stringMatching(/node4 .*answers.*\nnode5 +follower +answers/)]);
+  expect(await cairn("recover", "net/node3", ...flags, "--confirm")).toMatchObject({ status: 0 });
   await network.stopAll();
 
-  const nodes = left.map(({ node }) => new NodeProcess({ ...node, dir: join(root, `new-${node.name}`) }));
+  const nodes = left.map(({ node }) => new EmbeddedNode({ ...node, dir: join(root, `new-${node.name}`) }));
   for (const { node } of nodes) {
     copyKeyInto(root, `net/${node.name}/node.key`, `new-${node.name}`);
     expect(
-      cairn("join", `new-${node.name}`, "recovered/genesis.json", "--yes", "--vote-record", "first"),
+      await cairn("join", `new-${node.name}`, "recovered/genesis.json", "--yes", "--vote-record", "first"),
     ).toMatchObject({
       status: 0,
     });
@@ -63,17 +62,20 @@ test("when three of five producers are lost, the others go on with a follower an
   await Promise.all(nodes.map((node) => node.start()));
   const [one, other, follower] = nodes as [NodeProcess, NodeProcess, NodeProcess];
   const written = await poll("a commit", 60_000, async () => {
-    const result = put(one, "changed", "new");
+    const result = await put(one, "changed", "new");
     return result.status === 0 ? result : undefined;
   });
-  expect(written.stdout).toContain("irreversible at height");
+  expect(written.out).toContain("irreversible at height");
   const { irreversible } = await one.fetchStatus();
   for (const node of [other, follower]) {
     await node.awaitHeight(irreversible.height);
-    expect(get(node, "kept")).toMatchObject({ text: "old" });
+    expect(await get(node, "kept")).toMatchObject({ text: "old" });
     // Versions of keys continue to grow, although the blocks are counted from 1 again.
-    expect(get(node, "changed")).toMatchObject({ text: "new", version: expect.toSatisfy((at) => at > last.height) });
+    expect(await get(node, "changed")).toMatchObject({
+      text: "new",
+      version: expect.toSatisfy((at) => at > last.height),
+    });
   }
   await Promise.all(nodes.map((node) => node.stop("SIGTERM")));
-  expect(cairn("inspect", "new-node5", "verify")).toMatchObject({ status: 0 });
+  expect(await cairn("inspect", "new-node5", "verify")).toMatchObject({ status: 0 });
 }, 400_000);

@@ -4,10 +4,12 @@ import { join } from "node:path";
 import Database from "better-sqlite3";
 import { describe, expect, test } from "vitest";
 import { unseal } from "../../src/client/sealed/index.ts";
-import { CAIRN, type NodeProcess, poll } from "../../tools/network/processes.ts";
+import { type NodeProcess, poll } from "../../tools/network/processes.ts";
+import { start } from "../e2e/applications/builtNode.ts";
+import { runBuilt } from "../fixtures/builtPackage.ts";
 import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
-import { AGREEMENTS_PORT, AS_AUDITOR, commandIn, decide, nodeIn, PRODUCERS } from "./makeAgreements.ts";
+import { AGREEMENTS_PORT, AS_AUDITOR, COMMAND_VARIABLES, decide, nodeIn, PRODUCERS } from "./makeAgreements.ts";
 
 await awaitPorts(AGREEMENTS_PORT);
 
@@ -16,11 +18,11 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
   unpack(release, kind, dir);
   // The source of a backup is copied before any test runs the node.
   cpSync(join(dir, "north"), join(dir, "source"), { recursive: true });
-  const cairn = commandIn(CAIRN, dir);
+  const cairn = (line: string) => runBuilt(line.split(" "), dir, COMMAND_VARIABLES);
   const read = (file: string): string => readFileSync(join(dir, file), "utf8");
   const histories = JSON.parse(read("histories.json"));
   const { calls, height } = JSON.parse(read("scheduled.json"));
-  const callsAt = async ({ url }: NodeProcess): Promise<unknown[]> =>
+  const callsAt = async ({ url }: Pick<NodeProcess, "url">): Promise<unknown[]> =>
     ((await (await fetch(`${url}/v1/scheduled`)).json()) as { calls: unknown[] }).calls;
 
   test("The saved proofs and the signed snapshot verify", async () => {
@@ -41,14 +43,9 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
 
   test("A node from the backup has the orders and the waiting call", async () => {
     await cairn(`backup restore backup auditor ${AS_AUDITOR}`);
-    const auditor = nodeIn(dir, "auditor");
-    try {
-      await auditor.start();
-      expect(await callsAt(auditor)).toEqual(calls);
-      expect(JSON.parse(await cairn(`query histories --json --url ${auditor.url}`))).toEqual(histories);
-    } finally {
-      await auditor.stop("SIGKILL");
-    }
+    const auditor = await start(join(dir, "auditor"));
+    expect(await callsAt(auditor)).toEqual(calls);
+    expect(JSON.parse(await cairn(`query histories --json --url ${auditor.url}`))).toEqual(histories);
   });
 
   if (release === "0.4.0")

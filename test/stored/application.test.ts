@@ -3,9 +3,10 @@ import { cpSync, existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import Database from "better-sqlite3";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { CAIRN, NetworkProcesses, NodeProcess } from "../../tools/network/processes.ts";
+import { CAIRN, NetworkProcesses, type NodeProcess } from "../../tools/network/processes.ts";
+import { start } from "../e2e/applications/builtNode.ts";
 import { runBuilt } from "../fixtures/builtPackage.ts";
-import { awaitPorts, reserveAddress, scratchDirectory } from "../fixtures/resources.ts";
+import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
 import { APPLICATION_PORT, linkPackage } from "./makeApplication.ts";
 
@@ -30,15 +31,9 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
 
   /** Restores a file into a new directory, and expects the stored notes from a node that has no peers. */
   async function expectRestored(command: string, name: string): Promise<void> {
-    const http = await reserveAddress();
-    await cairn(`${command} ${name} ${trusted} --listen 127.0.0.1:0 --http ${http}`);
-    const node = new NodeProcess({ ...first.node, name, dir: join(dir, name), url: `http://${http}` });
-    try {
-      await node.start();
-      expect(await listAt(node.url)).toEqual(stored);
-    } finally {
-      await node.stop("SIGKILL");
-    }
+    await cairn(`${command} ${name} ${trusted} --listen 127.0.0.1:0 --http 127.0.0.1:0`);
+    const { url } = await start(join(dir, name));
+    expect(await listAt(url)).toEqual(stored);
   }
 
   test("The saved proofs hold", async () => {

@@ -63,10 +63,17 @@ export function nodeIn(dir: string, name: string): NodeProcess {
 /** These flags give a restored directory the genesis, and the ports of the follower `auditor`. */
 export const AS_AUDITOR = `--genesis genesis.json --listen 127.0.0.1:${portOf("auditor")} --http 127.0.0.1:${portOf("auditor") + 1}`;
 
+/** With these variables, a command asks the node of North and can open its governance key. */
+export const COMMAND_VARIABLES = { CAIRN_URL: urlOf("north"), CAIRN_PASSPHRASE_FILE: "passphrase" };
+
 /** Returns a function that runs a line with `command` in `dir`, against the node of North. */
-export function commandIn(command: string, dir: string): (line: string) => Promise<string> {
-  const env = { CAIRN_URL: urlOf("north"), CAIRN_PASSPHRASE_FILE: "passphrase" };
-  return (line) => runProgram(process.execPath, [command, ...line.split(" ")], { cwd: dir, env, withinMs: 120_000 });
+function commandIn(command: string, dir: string): (line: string) => Promise<string> {
+  return (line) =>
+    runProgram(process.execPath, [command, ...line.split(" ")], {
+      cwd: dir,
+      env: COMMAND_VARIABLES,
+      withinMs: 120_000,
+    });
 }
 
 /** Has North propose a change with its encrypted governance key, and two others approve it with their node keys. */

@@ -9,7 +9,7 @@ import { type NodeLibrary, startNodeOf } from "./startedNode.ts";
 const isBuilt = existsSync(new URL("../../../dist/src", import.meta.url));
 const load = (path: string) => import(isBuilt ? `../../../dist/src/${path}.js` : `../../../src/${path}.ts`);
 const { main } = await load("cli/main");
-const library: NodeLibrary = { ...(await load("index")), ...(await load("directory/nodeDirectory")) };
+export const library: NodeLibrary = { ...(await load("index")), ...(await load("directory/nodeDirectory")) };
 
 export const answerOf = (args: readonly string[], dir: string) => answerOfMain(args, dir, {}, main);
-export const start = (dir: string) => startNodeOf(library, dir);
+export const start = (dir: string, onProgress?: (doing: string) => void) => startNodeOf(library, dir, onProgress);

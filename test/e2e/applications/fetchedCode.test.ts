@@ -4,10 +4,9 @@ import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import type { Packed } from "../../../src/runtime/loading/packedFile.ts";
 import { listCodeHashesByAge, readCodeHashList } from "../../../src/directory/codeFiles.ts";
-import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { isolatedToy, packedToy } from "../../node/code/packedToy.ts";
-import { start } from "./startedNode.ts";
+import { answerOf, library, start } from "./builtOrMutated.ts";
 import { backdateRules } from "../../fixtures/nodeDirectories.ts";
 
 type Started = Awaited<ReturnType<typeof start>>;
@@ -59,7 +58,7 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   expect((await run("init early --application files/unfit")).err).toContain("cannot be loaded");
   await cairn(`testnet net --producers 3 --application files/trusted --base-port ${port}`);
   const dirOf = (i: number): string => join(root, "net", `node${i}`);
-  backdateRules([0, 1, 2].map(dirOf), 5);
+  backdateRules([0, 1, 2].map(dirOf), 5, library);
   const [a, b, c] = (await Promise.all([0, 1, 2].map((i) => start(dirOf(i))))) as [Started, Started, Started];
   await reaches(c, await write(a));
 
