@@ -11,6 +11,7 @@ import { readContentChunks } from "../../src/client/documents/streams.ts";
 import { uploadFile } from "../../src/client/documents/transfers.ts";
 import { CairnClient } from "../../src/client/index.ts";
 import { newEncryptionKey } from "../../src/client/sealed/index.ts";
+import { SAVED_FORMS } from "../system/savedText.ts";
 import { FAILING_IDENTITY, makeIdentityObject, OUTAGE } from "./keyService.ts";
 
 const HEX = "1".repeat(64);
@@ -115,9 +116,8 @@ test("A file keeps its name and type, and JSON hides its exact length", async ()
 test("JSON opens in the encodings of editors, and never as another value than it has", async () => {
   const network = new Network();
   const open = async (bytes: Buffer) => network.documents.openJson(await network.send(bytes));
-  for (const text of ['{"ä":1}', '\ufeff{"ä":1}'])
-    for (const bytes of [Buffer.from(text), Buffer.from(text, "utf16le"), Buffer.from(text, "utf16le").swap16()])
-      expect(await open(bytes)).toEqual({ ä: 1 });
+  for (const [, save] of SAVED_FORMS) expect(await open(save('{"ä":1}'))).toEqual({ ä: 1 });
+  await expect(open(Buffer.from("{}", "utf16le"))).rejects.toThrow("is not JSON in UTF-8");
   for (const text of ["[9007199254740993]", '{"99":1,"99":2}', "1e999"])
     await expect(open(Buffer.from(text))).rejects.toMatchObject({
       code: "DOCUMENT_BROKEN",

@@ -8,6 +8,8 @@ import {
   readLossyText,
   readJson,
   readPackageJson,
+  readText,
+  readTextChunks,
 } from "../../src/system/textFile.ts";
 import { parseJsonText } from "../../base/jsonText.ts";
 import { formatJsonFile } from "../../src/system/atomicFile.ts";
@@ -25,8 +27,6 @@ describe("Text is read in each encoding that editors write", () => {
     ["UTF-8 with a mark", Buffer.from(`\ufeff${TEXT}`)],
     ["UTF-16 of Windows", Buffer.from(`\ufeff${TEXT}`, "utf16le")],
     ["UTF-16, the other way round", swapped(Buffer.from(`\ufeff${TEXT}`, "utf16le"))],
-    ["UTF-16 without a mark", Buffer.from(TEXT, "utf16le")],
-    ["the same, the other way round", swapped(Buffer.from(TEXT, "utf16le"))],
   ])("%s", (_, bytes) => expect(decodeText(bytes)).toBe(TEXT));
 });
 
@@ -37,6 +37,15 @@ test("Text in another encoding is refused with its line", () => {
   );
   expect(() => decodeText(Buffer.from([0xff, 0xfe, 0x00]))).toThrow("it is not UTF-8 (line 1)");
   expect([decodeText(Buffer.from("")), decodeText(Buffer.from("1"))]).toEqual(["", "1"]);
+});
+
+test("UTF-16 without a byte order mark is refused with that reason, also in a file that is read in pieces", () => {
+  const file = join(dir, "unmarked");
+  for (const bytes of [Buffer.from("{}", "utf16le"), swapped(Buffer.from("{}", "utf16le"))]) {
+    writeFileSync(file, bytes);
+    for (const read of [() => readText(file), () => [...readTextChunks(file)]])
+      expect(read).toThrow(/UTF-16 without a byte order mark.*save it as UTF-8/);
+  }
 });
 
 test("The reason why text is not JSON has one line", () => {

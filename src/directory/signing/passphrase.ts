@@ -1,6 +1,7 @@
 /** Reads a key file's passphrase from the file in CAIRN_PASSPHRASE_FILE, or else from the terminal. */
 import { err, ok, type Result } from "../../../base/result.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { type FileEncoding, getFileEncoding } from "../../../base/fileText.ts";
 import { readHiddenKeys } from "../../system/controllingTerminal.ts";
 import { describeReadError } from "../../system/systemError.ts";
 import { type FirstLine, readFirstLine } from "../../system/textFile.ts";
@@ -39,7 +40,7 @@ const rawLines = new WeakMap<Uint8Array, Uint8Array>();
 function readPassphrase(file: string, purpose: "open" | "encrypt"): Result<Uint8Array, string> {
   let line: FirstLine;
   try {
-    line = passphraseCache.get(file) ?? readFirstLine(file, 4 * PASSPHRASE_MAX_BYTES);
+    line = passphraseCache.get(file) ?? readFirstLine(file, 4 * PASSPHRASE_MAX_BYTES, getPassphraseEncoding);
   } catch (error) {
     return err(describeReadError(file, error));
   }
@@ -51,6 +52,16 @@ function readPassphrase(file: string, purpose: "open" | "encrypt"): Result<Uint8
   passphraseCache.set(file, line);
   if (Buffer.compare(raw, passphrase.value) !== 0) rawLines.set(passphrase.value, raw);
   return passphrase;
+}
+
+/**
+ * Unlike other files, a passphrase file counts as UTF-16 if just one of its first two bytes is zero. Stored keys are
+ * encrypted with the text that this gives, also where the file has random bytes, so the rule can never change.
+ */
+function getPassphraseEncoding(bytes: Uint8Array): FileEncoding {
+  const [first, second] = bytes;
+  if (second === undefined || (first === 0) === (second === 0)) return getFileEncoding(bytes);
+  return first === 0 ? "utf-16be" : "utf-16le";
 }
 
 /**

@@ -16,7 +16,7 @@ import {
   readModuleType,
   walkImports,
 } from "./sourceFiles.ts";
-import { readLossyText } from "../../system/textFile.ts";
+import { readLossyText, readText, SOURCE_MAX_BYTES } from "../../system/textFile.ts";
 
 export interface Imports {
   /** The application's own files. */
@@ -54,8 +54,9 @@ export function simplifyIsolated(file: string, text: string): string {
   return memoizeResult(["simple", file, text], () => simplifySource(file, text));
 }
 
+/** Refuses invalid bytes, which would change the strings of the application without notice. */
 function readScript(file: string): string {
-  const text = normalizeText(readLossyText(file));
+  const text = normalizeText(readText(file, SOURCE_MAX_BYTES));
   return toScript(file, simplifyIsolated(file, text));
 }
 

@@ -130,6 +130,12 @@ test.each(SAVED_FORMS)("A passphrase file that is saved as %s gives the typed wo
   expect(read("blank", "\n")).toMatchObject({ error: expect.stringContaining("is empty") });
 });
 
+test("A passphrase file with a zero among its first two bytes is UTF-16, as for the keys that 0.8.0 has encrypted", () => {
+  const bytes = Buffer.from(`${WORDS}\nmore`, "utf16le");
+  for (const [name, saved] of Object.entries({ little: bytes, big: Buffer.from(bytes).swap16() }))
+    expect(readNewPassphrase("a.key", write(name, saved))).toEqual(ok(new TextEncoder().encode(WORDS)));
+});
+
 test("A passphrase that is not text counts by its bytes", () => {
   expect(readNewPassphrase("a.key", write("random", Buffer.of(200, 1, 13, 10, 7)))).toEqual(
     ok(Uint8Array.of(200, 1, 13)),

@@ -42,6 +42,14 @@ test(
   },
 );
 
+test("A source file in Windows-1252 is refused with its line, so that no string of the application changes", () => {
+  const root = join(scratch, "encoding");
+  write(root, "package.json", '{"type": "module"}');
+  const file = join(root, "a.js");
+  writeFileSync(file, `// The first line is ASCII.\nexport default "Zürich";`, "latin1");
+  expect(readText(packIsolated({ file }))).toContain("a.js: it is not UTF-8 (line 2)");
+});
+
 test("Parsed packages run anew for each program, in the order of its imports", () => {
   const makeModule = (path: string, text: string) => ({ path, imports: {}, text });
   const packages = ["a", "b"].map((name) =>
