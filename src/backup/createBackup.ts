@@ -62,38 +62,34 @@ export async function createBackup(
   const rebuild = () => rebuildManifest(folder, (done) => onProgress({ step: "rebuilds", done, total: 0 }));
   if (!existsSync(join(folder, MANIFEST_FILE)) && (await rebuild()) === undefined)
     await createBackupFolder(source, folder);
-  const lock = acquireLock(folder);
+  using lock = acquireLock(folder);
+  const salvaged = await rebuild();
+  // Give up if a block file is damaged too: without the manifest, the blocks that it contained are unknown.
+  if (salvaged?.isWhole === false) throw salvaged.damage as BackupError;
+  const before = salvaged?.manifest ?? (existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined);
+  const manifest = before === undefined || before.completedAt === null ? writeEmptyManifest(source, folder) : before;
+  assertSameChain(source, folder, manifest);
+  const added = { blocks: 0, transactions: 0, bytes: 0 };
+  const repaired = salvaged === undefined ? [] : [join(folder, MANIFEST_FILE)];
+  const run: BackupRun = {
+    source,
+    folder,
+    sizes,
+    onProgress,
+    manifest,
+    added,
+    repaired,
+    problems: [],
+    damaged: new Set(),
+    unlisted: [],
+  };
   try {
-    const salvaged = await rebuild();
-    // Give up if a block file is damaged too: without the manifest, the blocks that it contained are unknown.
-    if (salvaged?.isWhole === false) throw salvaged.damage as BackupError;
-    const before = salvaged?.manifest ?? (existsSync(join(folder, MANIFEST_FILE)) ? readManifest(folder) : undefined);
-    const manifest = before === undefined || before.completedAt === null ? writeEmptyManifest(source, folder) : before;
-    assertSameChain(source, folder, manifest);
-    const added = { blocks: 0, transactions: 0, bytes: 0 };
-    const repaired = salvaged === undefined ? [] : [join(folder, MANIFEST_FILE)];
-    const run: BackupRun = {
-      source,
-      folder,
-      sizes,
-      onProgress,
-      manifest,
-      added,
-      repaired,
-      problems: [],
-      damaged: new Set(),
-      unlisted: [],
-    };
-    try {
-      return await updateBackup(run, salvaged !== undefined);
-    } catch (error) {
-      if (error instanceof FileDamaged) requestFullScrub(folder);
-      throw error;
-    } finally {
-      for (const name of [...run.unlisted, NEXT_SNAPSHOT_FILE]) rmSync(join(folder, name), { force: true });
-    }
+    return await updateBackup(run, salvaged !== undefined);
+  } catch (error) {
+    if (error instanceof FileDamaged) requestFullScrub(folder);
+    throw error;
   } finally {
-    lock.release();
+    for (const name of [...run.unlisted, NEXT_SNAPSHOT_FILE]) rmSync(join(folder, name), { force: true });
   }
 }
 

@@ -1,7 +1,7 @@
 /** Entry point of the command `cairn`: parses the command line, and turns errors into an exit status. */
 import { type Command, CommanderError, InvalidArgumentError } from "@commander-js/extra-typings";
 import { redactSecrets, toPrintable } from "../system/displayText.ts";
-import { getErrorMessage } from "../system/systemError.ts";
+import { getErrorMessage, getFirstError } from "../system/systemError.ts";
 import { Failure } from "../system/failure.ts";
 import { EXIT, EXIT_BY_KIND, type ExitStatus, toFailure } from "./error.ts";
 import { moveSubcommandFirst } from "./inspect/argumentOrder.ts";
@@ -27,7 +27,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     await program.parseAsync(normalizeArguments(argv, program), { from: "user" });
     return status;
   } catch (error) {
-    return reportCommandError(error);
+    return reportCommandError(getFirstError(error));
   }
 }
 

@@ -45,28 +45,24 @@ export interface ReplacedKey {
  */
 export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey | undefined {
   const own = readNodeKeyFromDirectory(dir);
-  const lock = lockDirUnlessNodeRuns(dir);
+  using lock = lockDirUnlessNodeRuns(dir);
   if (lock === undefined) return undefined;
+  const other = unwrapOrFail(readRotationKey(dir, own));
+  const producer = findReplaceableProducer(dir, own.publicKey, other, isForced);
+  const [file, formerFile] = [join(dir, NODE_FILES.key), getFormerKeyPath(dir, own)];
+  const next = generateReplacementKey(own);
+  const unfinished = file + TEMPORARY_SUFFIX;
+  rmSync(unfinished, { force: true });
+  unwrapOrFail(writeNodeKey(unfinished, next));
   try {
-    const other = unwrapOrFail(readRotationKey(dir, own));
-    const producer = findReplaceableProducer(dir, own.publicKey, other, isForced);
-    const [file, formerFile] = [join(dir, NODE_FILES.key), getFormerKeyPath(dir, own)];
-    const next = generateReplacementKey(own);
-    const unfinished = file + TEMPORARY_SUFFIX;
-    rmSync(unfinished, { force: true });
-    unwrapOrFail(writeNodeKey(unfinished, next));
-    try {
-      if (other !== undefined) retireKey(dir, other); // The second key may have been stolen too.
-      linkSync(file, formerFile); // Linking before the rename keeps both keys on disk at all times.
-      renameSync(unfinished, file);
-      removeRestoredKeyMarker(dir);
-    } catch (error) {
-      throw new Failure("unavailable", describeWriteError(formerFile, error));
-    }
-    return { key: next.publicKey, former: own.publicKey, formerFile, producer };
-  } finally {
-    lock.release();
+    if (other !== undefined) retireKey(dir, other); // The second key may have been stolen too.
+    linkSync(file, formerFile); // Linking before the rename keeps both keys on disk at all times.
+    renameSync(unfinished, file);
+    removeRestoredKeyMarker(dir);
+  } catch (error) {
+    throw new Failure("unavailable", describeWriteError(formerFile, error));
   }
+  return { key: next.publicKey, former: own.publicKey, formerFile, producer };
 }
 
 /**

@@ -33,21 +33,17 @@ export async function replaceLostVoteRecord(
   nowMs: number,
   isAlone = false,
 ): Promise<Result<VoteRecordLoss, LossRefusal>> {
-  const lock = acquireLock(dir);
-  try {
-    finishDatabaseSwap(dir);
-    replayJournal(dir); // The journal may contain the newest vote record.
-    const made = buildReplacementVoteRecord(dir, isAlone);
-    if (!made.ok) return made;
-    const { loss, chainId, record } = made.value;
-    if (isConfirmed) {
-      appendOperatorDecision(dir, "lostRecords", { time: new Date(nowMs).toISOString(), ...loss });
-      await writeVoteRecord(dir, chainId, record);
-    }
-    return ok(loss);
-  } finally {
-    lock.release();
+  using lock = acquireLock(dir);
+  finishDatabaseSwap(dir);
+  replayJournal(dir); // The journal may contain the newest vote record.
+  const made = buildReplacementVoteRecord(dir, isAlone);
+  if (!made.ok) return made;
+  const { loss, chainId, record } = made.value;
+  if (isConfirmed) {
+    appendOperatorDecision(dir, "lostRecords", { time: new Date(nowMs).toISOString(), ...loss });
+    await writeVoteRecord(dir, chainId, record);
   }
+  return ok(loss);
 }
 
 function buildReplacementVoteRecord(

@@ -38,14 +38,10 @@ export async function withStoppedNode<T>(
   { dir, genesis }: NodeDirectory,
   work: () => Promise<T>,
 ): Promise<Result<T, RecoveryRefusal>> {
-  const lock = acquireLock(dir);
-  try {
-    finishDatabaseSwap(dir);
-    const fault = replayJournal(dir, genesis.chainId, true);
-    return fault === undefined ? ok(await work()) : err({ code: "JOURNAL_UNUSABLE", fault });
-  } finally {
-    lock.release();
-  }
+  using lock = acquireLock(dir);
+  finishDatabaseSwap(dir);
+  const fault = replayJournal(dir, genesis.chainId, true);
+  return fault === undefined ? ok(await work()) : err({ code: "JOURNAL_UNUSABLE", fault });
 }
 
 /**
