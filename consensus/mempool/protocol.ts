@@ -27,8 +27,7 @@ export const MEMPOOL_PROTOCOL: Protocol<typeof MEMPOOL_MESSAGES, MempoolContext 
       parts.mempool.get(toHex(id)) !== undefined || parts.ledger.findTransaction(id) !== undefined;
     return {
       transactionForward({ transactions, vouchers = [] }, { from }) {
-        // Drop transactions with vouchers until the chain's rules support usage caps, because a node on earlier rules
-        // would penalize this node for relaying them.
+        // Vouchers serve usage caps, so no honest node sends one under rules that lack caps.
         if (vouchers.length > 0 && parts.ledger.nextVersions.rules < CAP_RULES) return "drop";
         const findClaims = () => listForwardedSignatures(chainId, transactions, isKnown, parts.verifiedTransactions);
         const take = (source: PeerKey): void =>

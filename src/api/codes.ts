@@ -363,6 +363,7 @@ const EMBEDDING_CODES = {
   DIRECTORY_UNWRITABLE: "The directory cannot be written.",
   APPLICATION_UNKNOWN: "The application of the genesis cannot be found or loaded.",
   INITIAL_STATE_INVALID: "The application refuses the initial state.",
+  RULES_OUTDATED: "The genesis would found a chain under rules before version 8. Name the newest rules in it.",
   CONFIG: "The directory's settings are unusable.",
   GENESIS: "The directory's genesis is unusable.",
   KEY: "The directory's key is unusable.",

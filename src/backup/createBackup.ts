@@ -62,7 +62,7 @@ export async function createBackup(
   const rebuild = () => rebuildManifest(folder, (done) => onProgress({ step: "rebuilds", done, total: 0 }));
   if (!existsSync(join(folder, MANIFEST_FILE)) && (await rebuild()) === undefined)
     await createBackupFolder(source, folder);
-  using lock = acquireLock(folder);
+  using _lock = acquireLock(folder);
   const salvaged = await rebuild();
   // Give up if a block file is damaged too: without the manifest, the blocks that it contained are unknown.
   if (salvaged?.isWhole === false) throw salvaged.damage as BackupError;

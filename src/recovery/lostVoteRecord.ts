@@ -33,7 +33,7 @@ export async function replaceLostVoteRecord(
   nowMs: number,
   isAlone = false,
 ): Promise<Result<VoteRecordLoss, LossRefusal>> {
-  using lock = acquireLock(dir);
+  using _lock = acquireLock(dir);
   finishDatabaseSwap(dir);
   replayJournal(dir); // The journal may contain the newest vote record.
   const made = buildReplacementVoteRecord(dir, isAlone);

@@ -38,7 +38,7 @@ export async function withStoppedNode<T>(
   { dir, genesis }: NodeDirectory,
   work: () => Promise<T>,
 ): Promise<Result<T, RecoveryRefusal>> {
-  using lock = acquireLock(dir);
+  using _lock = acquireLock(dir);
   finishDatabaseSwap(dir);
   const fault = replayJournal(dir, genesis.chainId, true);
   return fault === undefined ? ok(await work()) : err({ code: "JOURNAL_UNUSABLE", fault });

@@ -264,7 +264,7 @@ describe("a faulty leader whose cap is used up", () => {
 it.each([
   [6, false],
   [7, true],
-])("Under rules %i, a node keeps vouchers and evidence that 0.4.0 cannot decode: %s", (rules, isKept) => {
+])("Under rules %i, a node keeps evidence of blocks with bills, and keeps vouchers: %s", (rules, isKept) => {
   const { cluster, honest, toolkit, tell, peer, show, timeMs } = withFaultyLeader({ rules });
   const { replica } = cluster.node(honest[0]);
   const [one, other] = [1, 2].map(
@@ -275,7 +275,7 @@ it.each([
   const voucher = { signer: toolkit.key, ids, signature: toolkit.sign(hashPayerVoucher(toolkit.chainId, ids)) };
   peer.unicast(honest[0], "bulk", encodeTransactionForward(encodeList([bytes]), [voucher]));
   tell(PEER_MESSAGES.evidence.encode(encodeBlockEvidence(one, other)));
-  expect([replica.mempool.count > 0, replica.sizes.evidence > 0]).toEqual([isKept, isKept]);
+  expect([replica.mempool.count > 0, replica.sizes.evidence > 0]).toEqual([isKept, true]);
   show(one);
   expect(replica.ledger.get(one.id)).toBeUndefined();
 });
