@@ -11,7 +11,7 @@ const TRIO = { ...PAIR, producers: 3, views: 2 } as const;
 export const SMALL = {
   "raft pair, rejoin and restart": { ...PAIR, engine: "raft", height: 1, timeouts: 1, crashes: [LOSS, RESTART] },
   "vsr pair, idle loss": { ...PAIR, engine: "vsr", views: 2, height: 1, timeouts: 1, crashes: [LOSS] },
-  "bft pair, loss amid votes": { ...PAIR, engine: "bft", timeouts: 0, crashes: [LOSS] },
+  "bft pair, loss amid votes": { ...PAIR, engine: "bft", views: 2, timeouts: 0, crashes: [LOSS] },
 } as const satisfies Record<string, Bounds>;
 
 export const SEARCHES = {
@@ -33,6 +33,7 @@ export const SEARCHES = {
   "vsr pair, slow disks": { ...PAIR, engine: "vsr", views: 2, writes: 2, crashes: [RESTART] },
   "vsr trio, failover": { ...TRIO, engine: "vsr", timeouts: 2, crashes: [] },
   "vsr trio, loss": { ...TRIO, engine: "vsr", timeouts: 0, crashes: [LOSS] },
+  "bft pair, loss amid votes in three views": { ...PAIR, engine: "bft", timeouts: 0, crashes: [LOSS] },
   "bft pair, rejoin and restart": {
     ...PAIR,
     engine: "bft",
