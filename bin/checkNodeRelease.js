@@ -1,5 +1,5 @@
-// Ends the process if Node.js is too old. The command, the build and `npm test` run this first, because their other code
-// would fail there with a stack trace. So this file and its importers keep to syntax that old releases can read.
+// Ends the process if Node.js is too old. The command, the build, `npm test` and the libraries that run a node or an
+// application import this first, because their other code would fail there with a stack trace.
 
 const OLDEST_MAJOR = 26;
 const WRONG_USAGE = 2;

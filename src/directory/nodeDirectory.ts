@@ -106,11 +106,20 @@ export function createNodeDirectory(
   node: NewNode,
   savedModule?: string,
 ): Result<undefined, DirectoryError> {
-  const { genesis, key, isRecordLost = false } = node;
+  const allowed = checkFoundingRules(node);
+  return allowed.ok ? writeNodeDirectory(dir, node, savedModule) : allowed;
+}
+
+/** Refuses a node that would found a chain under outdated rules. A recovered chain has to keep the rules of its state. */
+export function checkFoundingRules({
+  genesis,
+  key,
+  isRecordLost = false,
+}: Pick<NewNode, "genesis" | "key" | "isRecordLost">): Result<undefined, DirectoryError> {
   const isProducer = genesis.producers.some((producer) => producer.key === key.publicKey);
   const foundsChain = isProducer && !isRecordLost && genesis.continues === undefined;
   const fault = foundsChain ? findOutdatedRulesFault(getInitialVersions(genesis).rules) : undefined;
-  if (fault === undefined) return writeNodeDirectory(dir, node, savedModule);
+  if (fault === undefined) return ok(undefined);
   const remedies = [
     `For a new chain, set "rules" to ${RULES_VERSION}.`,
     "If the chain has run before, the producer must join with a lost vote record (--vote-record lost).",

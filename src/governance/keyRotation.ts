@@ -45,7 +45,7 @@ export interface ReplacedKey {
  */
 export function replaceKeyIfStopped(dir: string, isForced: boolean): ReplacedKey | undefined {
   const own = readNodeKeyFromDirectory(dir);
-  using _lock = lockDirUnlessNodeRuns(dir);
+  using lock = lockDirUnlessNodeRuns(dir);
   if (lock === undefined) return undefined;
   const other = unwrapOrFail(readRotationKey(dir, own));
   const producer = findReplaceableProducer(dir, own.publicKey, other, isForced);

@@ -77,3 +77,6 @@ export function normalizeHex(text: string): string {
 export function formatNameOrKey({ key, name }: { readonly key: string; readonly name: string }): string {
   return toPrintable(name) || shortenId(key);
 }
+
+/** The line that follows an error in the words of a command. */
+export const USAGE_HINT = "(add --help to see the usage; CHANGELOG.md names what replaces a removed command or flag)";

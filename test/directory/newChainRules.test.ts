@@ -3,10 +3,12 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { RULES_VERSION } from "../../chain/versions.ts";
+import { replayChain } from "../../tools/network/replayChain.ts";
 import { createNetwork } from "../../src/index.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
-import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
-import { scratchDirectory } from "../fixtures/resources.ts";
+import { backdateRules, copyKeyInto } from "../fixtures/nodeDirectories.ts";
+import { makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
+import { reserveAddress, reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 
 const PLAN = {
   name: "c",
@@ -39,7 +41,38 @@ test("A genesis without rules founds no chain, but takes a follower and a produc
   createNetwork(root, PLAN);
   writeFileSync(join(root, "old.json"), JSON.stringify({ ...readGenesis(root), rules: undefined }));
   copyKeyInto(root, "node0/node.key", "producer");
-  expect(await cairn("join producer old.json --yes --vote-record first")).toMatchObject({ status: 2, err: REFUSAL });
+  for (const flag of ["--dry-run", "--yes"])
+    expect(await cairn(`join producer old.json ${flag} --vote-record first`)).toMatchObject({
+      status: 2,
+      err: REFUSAL,
+    });
   expect(await cairn("join producer old.json --yes --vote-record lost")).toMatchObject({ status: 0 });
   expect(await cairn("join follower old.json --yes")).toMatchObject({ status: 0 });
+});
+
+test("A development chain with earlier rules is replayed under them", async () => {
+  const root = scratchDirectory();
+  createNetwork(root, PLAN);
+  backdateRules([join(root, "node0")], 7);
+  await replayChain(join(root, "node0"));
+  expect(readGenesis(root).rules).toBe(7);
+});
+
+test("A recovered chain keeps its earlier rules, and its operator is told to vote on the newest", async () => {
+  const root = scratchDirectory();
+  await makeChain(join(root, "source"), {
+    ...SMALL_CHAIN,
+    blocks: 2,
+    reversible: 0,
+    rules: 7,
+    firstPort: await reservePorts(),
+  });
+  const cairn = (line: string) => answerOf(line.split(" "), root);
+  await cairn("backup create source backup");
+  await cairn("backup restore backup old");
+  const key = (await cairn("keys generate new.key")).out.trim();
+  const { out, err } = await cairn(
+    `recover old --lost node0 --lost node1 --lost node2 --producer ${key},new,${await reserveAddress()} --confirm`,
+  );
+  expect(out, err).toMatch(/keeps version 7 of the rules.*--upgrade/);
 });

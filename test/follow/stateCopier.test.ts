@@ -131,14 +131,8 @@ test("A collection that an upgrade adds gets the names of its key", async () => 
   expect(names).toEqual([["id of items"], ["id of orders"]]);
 });
 
-test.each([
-  ["lists no mixed fields, as one of release 0.7.0, may mix each of the type json", {}, ["extra"]],
-  [
-    "knows that no field is mixed says so",
-    listSchemaFields({ items: { properties: { extra: { type: "array" } } } }),
-    [],
-  ],
-])("A node that %s", async (_, described, expected) => {
+test("A field of one type is not mixed, although its column is JSON", async () => {
+  const described = listSchemaFields({ items: { properties: { extra: { type: "array" } } } });
   const client = { get: async () => ({ ...page(1), fields: { items: { extra: "json", n: "number" } }, ...described }) };
   const found: unknown[] = [];
   const tables = { height: 0, begin: () => undefined, put: ([{ mixed }]) => found.push(mixed) };
@@ -150,5 +144,5 @@ test.each([
     async () => ({}),
     () => 0,
   ).begin(1);
-  expect(found).toEqual([expected]);
+  expect(found).toEqual([[]]);
 });

@@ -1,6 +1,7 @@
 /** Common harness of the benchmarks: parses the flags, repeats the measurements, and prints the report. */
 import { availableParallelism, cpus } from "node:os";
 import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import { USAGE_HINT } from "../../src/system/displayText.ts";
 import { makeScratchDir, removeScratchDir } from "../../src/inspect/scratchDirs.ts";
 import { getMemoryLimitBytes } from "../../src/system/memoryLimits.ts";
 import { logProgress } from "../script.ts";
@@ -22,7 +23,7 @@ export function defineBenchmark<Declare extends () => CommandUnknownOpts>(
   measure: (flags: FlagsOf<Declare>) => Report | Promise<Report>,
 ): (argv: readonly string[]) => Promise<number> {
   return async (argv) => {
-    const command = makeCommand().exitOverride();
+    const command = makeCommand().exitOverride().showHelpAfterError(USAGE_HINT);
     try {
       command.parse(argv, { from: "user" });
     } catch (error) {

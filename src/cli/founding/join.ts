@@ -6,6 +6,7 @@ import { loadConfig } from "../../directory/config.ts";
 import {
   awaitsGenesisCode,
   checkDirectoryEmpty,
+  checkFoundingRules,
   checkKeyDirectoryUnused,
   createNodeDirectory,
   readInitialCode,
@@ -45,6 +46,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   const unused = isPrepared ? readUnusedKeyMarker(dir, key) : undefined;
   const isLost =
     isPrepared && isVoteRecordLost(flags.voteRecord ?? inferVoteRecordMode(unused), describeKeyReuseRisk(dir, unused));
+  unwrapDirectoryResult(checkFoundingRules({ genesis, key, isRecordLost: isLost }));
   const own = genesis.producers.find((producer) => producer.key === key.publicKey);
   const role = own === undefined ? "follower" : "producer";
   if (unused !== undefined) requireMemberMatchesGenesis(unused.member, genesis, flags.follower === true);

@@ -134,7 +134,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   padded[padded.length - 1] = 0x0a;
   const encrypted = await encrypter.encrypt(padded).catch(() => {
     // age rejects a low-order key, which is well-formed but would let anyone decrypt the value.
-    const remedy = "its administrators replace it with setEncryptionKey";
+    const remedy = "its administrators replace it with setEncryptionKey. Post-quantum keys cannot be mixed with others";
     throw new SealError("NO_ENCRYPTION_KEY", `age refuses the key of one of ${to.join(", ")}; ${remedy}`);
   });
   const age = armor.encode(encrypted);

@@ -22,7 +22,7 @@ import {
   readModuleType,
   toCairnSpecifier,
 } from "./sourceFiles.ts";
-import { readLossyText } from "../../system/textFile.ts";
+import { readLossyText, readText, SOURCE_MAX_BYTES } from "../../system/textFile.ts";
 
 const PACKAGES = "node_modules";
 
@@ -92,7 +92,7 @@ export async function bundleApplication(
     return {
       path,
       imports: Object.fromEntries(targets),
-      text: options.simplify(file, normalizeText(readLossyText(file))),
+      text: options.simplify(file, readOwnSource(file)),
     };
   });
   const commonJs = own.find(({ path }) => !/\.(?:m?[jt]s|json)$/.test(path));
@@ -194,4 +194,13 @@ function generateEsmWrapper(file: string, members: readonly string[]): string {
     return `import ${JSON.stringify(file)}; export default {};`;
   const names = new Set(["default", ...members.filter((name) => /^[A-Za-z_$][\w$]*$/.test(name))]);
   return `export { ${[...names].join(", ")} } from ${JSON.stringify(file)};`;
+}
+
+/** Refuses invalid bytes, which would change the strings of the application without notice. */
+function readOwnSource(file: string): string {
+  try {
+    return normalizeText(readText(file, SOURCE_MAX_BYTES));
+  } catch (error) {
+    throw new BundleError(`${file}: ${getErrorMessage(error)}`);
+  }
 }

@@ -2,6 +2,7 @@
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { packTrusted } from "../../../src/runtime/trusted/packTrusted.ts";
 import { Packer } from "../../../src/runtime/packing/packer.ts";
 import { packIsolated, type PackResult } from "../../../src/runtime/packing/packIsolated.ts";
 import { enableParsedPackageCache, loadWithParsedPackages } from "../../../src/runtime/packing/parsedPackages.ts";
@@ -48,6 +49,16 @@ test("A source file in Windows-1252 is refused with its line, so that no string 
   const file = join(root, "a.js");
   writeFileSync(file, `// The first line is ASCII.\nexport default "Zürich";`, "latin1");
   expect(readText(packIsolated({ file }))).toContain("a.js: it is not UTF-8 (line 2)");
+});
+
+test("A trusted source file in Windows-1252 is refused with its line, too", async () => {
+  const root = join(scratch, "trusted-encoding");
+  write(root, "package.json", '{"type": "module"}');
+  const file = join(root, "a.js");
+  const source =
+    'import { application } from "cairn-ledger/application";\nexport default application("a", {}); // Zürich';
+  writeFileSync(file, source, "latin1");
+  expect(await packTrusted(file)).toMatchObject({ error: expect.stringContaining("a.js: it is not UTF-8 (line 2)") });
 });
 
 test("Parsed packages run anew for each program, in the order of its imports", () => {
