@@ -18,7 +18,7 @@ const measured = { failed: 0, irreversible: expect.toSatisfy((count) => count > 
 
 test("The benchmark measures each network once in each turn", limit, async () => {
   const report = await reportOf(
-    "--networks raft:1,bft:1 --seconds 1 --repeat 2 --sizes 100 --keys random --requests batch",
+    "--networks raft:1,bft:1 --seconds 1 --repeat 2 --sizes 100 --keys random --requests single",
   );
   const row = { producers: 1, inFlight: 1, shape: { bytes: 100 }, runs: [measured, measured] };
   expect(report).toMatchObject({

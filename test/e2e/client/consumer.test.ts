@@ -187,7 +187,7 @@ test(`A consumer misses only what errors name, and repeats nothing (seed ${seed}
   const key = (await cairn("keys generate new.key")).trim();
   await cairn(`recover ${follower.node.dir} --lost ${name} --producer ${key},new,${address} --confirm`);
   const listening = `--listen ${address} --http ${new URL(url).host}`;
-  copyKeyInto(root, "new.key", "new");
+  copyKeyInto(dir, "new.key", "new");
   await cairn(`join new recovered/genesis.json --yes --vote-record first ${listening}`);
   await Promise.all([recovered.start(), follower.start()]);
   await cairn(`wait --until votes --url ${url}`);
