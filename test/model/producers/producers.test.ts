@@ -10,12 +10,13 @@ import { SEARCHES, SMALL } from "./searches.ts";
 const RUN = fileURLToPath(new URL("run.ts", import.meta.url));
 const TIMEOUT_MS = 1_200_000;
 
-function search(...args: readonly string[]): Promise<Outcome> {
-  return new Promise((resolve, reject) =>
-    execFile(process.execPath, [RUN, "--json", ...args], { maxBuffer: Number.POSITIVE_INFINITY }, (error, output) =>
-      output === "" ? reject(error) : resolve(JSON.parse(output) as Outcome),
+async function search(...args: readonly string[]): Promise<Outcome> {
+  const output = await new Promise<string>((resolve, reject) =>
+    execFile(process.execPath, [RUN, "--json", ...args], { maxBuffer: Number.POSITIVE_INFINITY }, (error, text) =>
+      text === "" ? reject(error) : resolve(text),
     ),
   );
+  return JSON.parse(output) as Outcome;
 }
 
 describe("In every state, commits agree, no evidence names a producer, and a commit is reachable", () => {

@@ -33,7 +33,7 @@ export const SEARCHES = {
   "vsr pair, slow disks": { ...PAIR, engine: "vsr", views: 2, writes: 2, crashes: [RESTART] },
   "vsr trio, failover": { ...TRIO, engine: "vsr", timeouts: 2, crashes: [] },
   "vsr trio, loss": { ...TRIO, engine: "vsr", timeouts: 0, crashes: [LOSS] },
-  "bft pair, loss amid votes in three views": { ...PAIR, engine: "bft", timeouts: 0, crashes: [LOSS] },
+  "bft pair, loss in three views": { ...PAIR, engine: "bft", timeouts: 0, crashes: [LOSS] },
   "bft pair, rejoin and restart": {
     ...PAIR,
     engine: "bft",
