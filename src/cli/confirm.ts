@@ -1,5 +1,4 @@
 /** Asks the user to confirm a step that cannot be undone, such as a signature. */
-import { fstatSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { hasTerminal, writeToTerminal } from "../system/controllingTerminal.ts";
 import { escapeKeepingColours } from "../system/displayText.ts";
@@ -11,11 +10,6 @@ export interface ConfirmFlags {
   readonly json?: boolean;
 }
 
-/** An open pipe that is silent for this long counts as empty input, since scripts inherit pipes that nobody closes. */
-const PIPE_TIMEOUT_MS = 10_000;
-/** Shorter timeout for a socket as standard input: a parent process leaves it open, but writes any answer at once. */
-const SOCKET_TIMEOUT_MS = 250;
-
 /** Prints the text to be confirmed. Also writes it to the terminal if standard output is JSON or redirected. */
 export function printBeforeConfirm(text: string, { yes, json }: ConfirmFlags): void {
   if (json !== true) print(text);
@@ -23,23 +17,18 @@ export function printBeforeConfirm(text: string, { yes, json }: ConfirmFlags): v
 }
 
 /**
- * Asks for confirmation, and throws a Failure (exit status 1) if declined. `--yes` confirms, as does empty input from
- * a script.
+ * Asks for confirmation, and throws a Failure (exit status 1) unless `--yes` is given or a person types yes. Only a
+ * terminal is asked, because scripts inherit pipes that nobody writes to or closes.
  * @param refusal the error message if declined, such as "nothing was signed"
- * @param isExplicit if true, empty input does not confirm
  */
-export async function confirm(
-  question: string,
-  refusal: string,
-  { yes }: ConfirmFlags,
-  isExplicit = false,
-): Promise<void> {
+export async function confirm(question: string, refusal: string, { yes }: ConfirmFlags): Promise<void> {
   if (yes === true) return;
-  const prompt = `${question} [y/N] `;
-  const answer = await (process.stdin.isTTY ? readTerminalAnswer(prompt) : readPipedAnswer(prompt, isExplicit));
-  if (answer === undefined ? !isExplicit : /^y(?:es)?$/i.test(answer.trim())) return;
-  const why = answer === undefined ? "this step needs an answer" : "standard input does not say yes";
-  throw new Failure("refused", process.stdin.isTTY ? refusal : `${refusal}: ${why}; in a script, add --yes`);
+  if (!process.stdin.isTTY) {
+    const remedy = "In a script, add --yes. To be asked, use a terminal, as with ssh -t or docker exec -it";
+    throw new Failure("refused", `${refusal}: this step needs a yes, and standard input is not a terminal\n${remedy}`);
+  }
+  if (!/^y(?:es)?$/i.test((await readTerminalAnswer(`${question} [y/N] `)).trim()))
+    throw new Failure("refused", refusal);
 }
 
 /** Reads an answer from the terminal. Ctrl-D is an empty answer. */
@@ -49,34 +38,6 @@ function readTerminalAnswer(prompt: string): Promise<string> {
   return new Promise<string>((resolve) => lines.once("line", resolve).once("close", () => resolve(""))).finally(() =>
     lines.close(),
   );
-}
-
-/** Reads the first line of standard input, or as much of it as arrives; undefined if nothing arrives. */
-function readPipedAnswer(prompt: string, isExplicit: boolean): Promise<string | undefined> {
-  const { stdin } = process;
-  if (!stdin.readable) return Promise.resolve(undefined);
-  // On Windows, Node.js reports no descriptor as a pipe, and a late "no" must not pass for empty input.
-  const isPipe = process.platform === "win32" || fstatSync(0).isFIFO();
-  return new Promise((resolve) => {
-    let text: string | undefined;
-    const end = (): void => {
-      for (const timer of timers) clearTimeout(timer);
-      stdin.destroy();
-      resolve(text?.split("\n")[0]);
-    };
-    // Prompt on a silent pipe too, because a person may be at the other end, as with `ssh HOST cairn ...`.
-    const otherwise = `Without an answer in ${PIPE_TIMEOUT_MS / 1000} s, the command ${isExplicit ? "ends" : "goes on"}.`;
-    const timers = [setTimeout(end, isPipe ? PIPE_TIMEOUT_MS : SOCKET_TIMEOUT_MS)];
-    if (isPipe)
-      timers.push(
-        setTimeout(() => process.stderr.write(escapeKeepingColours(`${otherwise}\n${prompt}\n`)), SOCKET_TIMEOUT_MS),
-      );
-    stdin.once("end", end).once("error", end);
-    stdin.on("data", (chunk: Buffer) => {
-      text = (text ?? "") + chunk.toString("latin1");
-      if (text.includes("\n") || text.length > "yes\r".length) end();
-    });
-  });
 }
 
 /** Writes to the user's terminal, even if the command's output is redirected. */

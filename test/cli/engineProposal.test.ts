@@ -73,7 +73,7 @@ describe("A proposal of another engine", () => {
     const told = { engine: "bft", tolerates: { crashed: 1, lying: 1 } };
     expect(JSON.parse(out)).toMatchObject({ status: "approvals missing", ...told });
     const approved = await answerOf(
-      ["producers", "approve", "proposal.json", "node0", "--json", "--url", server.url],
+      ["producers", "approve", "proposal.json", "node0", "--yes", "--json", "--url", server.url],
       root,
     );
     expect([approved.err, JSON.parse(approved.out)]).toEqual([first, expect.objectContaining(told)]);

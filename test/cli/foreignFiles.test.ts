@@ -20,7 +20,7 @@ beforeAll(async () => {
 test("An approval is not written over a key", async () => {
   const key = read("node/node.key");
   writeFileSync(join(root, "proposal.json"), "{}");
-  const answer = await run("producers approve proposal.json node --out node/node.key");
+  const answer = await run("producers approve proposal.json node --out node/node.key --yes");
   expect(answer).toMatchObject({ status: 2, err: expect.stringContaining("node.key exists and is not a proposal") });
   expect(read("node/node.key")).toBe(key);
 });

@@ -77,11 +77,11 @@ async function failure(run: () => Promise<unknown>): Promise<Failure> {
 
 test("approve adds a signature to the file or to a copy, and signing twice counts once", async () => {
   for (const node of ["node0", "node1", "node0"])
-    expect(await producersApproveCommand(file, join(root, "one", node), {})).toBe(EXIT.ok);
+    expect(await producersApproveCommand(file, join(root, "one", node), { yes: true })).toBe(EXIT.ok);
   expect(approversIn(file).toSorted()).toEqual(keys.toSorted());
   writeFileSync(file, unsigned);
   const out = join(root, "signed.json");
-  expect(await producersApproveCommand(file, join(root, "one/node1"), { out })).toBe(EXIT.ok);
+  expect(await producersApproveCommand(file, join(root, "one/node1"), { out, yes: true })).toBe(EXIT.ok);
   expect([readFileSync(file, "utf8"), approversIn(out)]).toEqual([unsigned, [keys[1]]]);
 });
 

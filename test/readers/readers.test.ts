@@ -193,8 +193,8 @@ describe("After cairn recover", () => {
     await cairn(`recover survivor ${lost} --producer ${key},new,${address} --confirm`);
     const genesis = "recovered/genesis.json --yes";
     copyKeyInto(at("."), "new.key", "producer");
-    await cairn(`join producer ${genesis} --vote-record first --listen ${address}`);
-    await cairn(`join follower ${genesis} ${ANY_PORT}`);
+    await cairn(`join producer ${genesis} --vote-record first --listen ${address} --yes`);
+    await cairn(`join follower ${genesis} ${ANY_PORT} --yes`);
     await start("producer");
     await cairn(`wait --until votes --url ${running.get("producer")!.url}`);
   }

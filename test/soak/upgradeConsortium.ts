@@ -68,7 +68,7 @@ async function followGuide(machines, packed, done): Promise<void> {
   const { propose, approve, isolate, generate, govern } = readCommands();
   const [first, ...others] = machines;
   /** The first producer proposes, and two others approve. @returns the output of the last approval */
-  const decide = async (proposal, values = {}, flags = "") => {
+  const decide = async (proposal, values = {}, flags = "--yes") => {
     const flagged = (lines) => lines.map((line) => `${line} ${flags}`);
     const said = await first.type(flagged(proposal), values);
     const ID = /producers approve ([0-9a-f]+)/.exec(said)?.[1] ?? assert.fail(`No id in: ${said}`);

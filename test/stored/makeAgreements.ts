@@ -80,7 +80,7 @@ function commandIn(command: string, dir: string): (line: string) => Promise<stri
 export async function decide(cairn: (line: string) => Promise<string>, change: string): Promise<void> {
   const proposed = await cairn(`producers propose north --key officer.key --yes ${change}`);
   const id = /cairn producers approve (\w+)/.exec(proposed)?.[1];
-  for (const name of ["south", "west"]) await cairn(`producers approve ${id} ${name}`);
+  for (const name of ["south", "west"]) await cairn(`producers approve ${id} ${name} --yes`);
 }
 
 /** Writes the chain into `dir`. */
@@ -106,7 +106,7 @@ export async function makeAgreements(checkout: string, dir: string): Promise<voi
   }
   const members = PRODUCERS.map((name) => `${name}/${name}.member.json`).join(" ");
   await cairn(`found ${members} --name orders --application ./orders.cairn`);
-  for (const name of PRODUCERS) await cairn(`join ${name} genesis.json --application ./orders.cairn`);
+  for (const name of PRODUCERS) await cairn(`join ${name} genesis.json --yes --application ./orders.cairn`);
 
   const producers = PRODUCERS.map((name) => nodeIn(dir, name));
   const [north] = producers as [NodeProcess];

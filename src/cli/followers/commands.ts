@@ -46,7 +46,7 @@ function withFormerKeyArguments(command: Command) {
       "[producer]",
       "a producer's name, or 8 or more digits of a key (default: the key that yours has replaced)",
     )
-    .option("--yes", "do not ask for confirmation")
+    .option("--yes", "confirm without being asked, as a script must")
     .option("--json", "print JSON");
 }
 

@@ -63,7 +63,7 @@ export function addCommands(program: Command) {
       "--fingerprint <digits>",
       "join only if the genesis has this fingerprint or chain id; does not ask for confirmation",
     )
-    .option("--yes", "do not ask for confirmation")
+    .option("--yes", "confirm without being asked, as a script must")
     .option("--dry-run", "show and check the genesis, and change nothing")
     .option("--follower", "for a member that the genesis does not name: follow until the producers add this node")
     .option("--application <module>", APPLICATION_HELP)
@@ -113,8 +113,8 @@ Examples:
   cairn found *.member.json --name trade --application trade-1.cairn --initial-state state.json --limit signaturesRequired=true`;
 
 const JOIN_HELP = `
-On a terminal the command asks before it changes anything. It refuses a genesis in which the entry of this member is missing or
-altered. Afterwards, run the node with cairn start DIR.
+The command asks before it changes anything; without a terminal, it needs --fingerprint or --yes. It refuses a genesis in
+which the entry of this member is missing or altered. Afterwards, run the node with cairn start DIR.
 
 Exit status: 0 joined; 1 the genesis is not the expected one, or the answer was no.
 

@@ -106,9 +106,9 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
       `key  ${key.publicKey}`,
       ...(isLost ? [LOST_RECORD_NOTE] : []),
       ...(awaitsGenesisCode(dir) ? [FETCHES_CODE_NOTE] : []),
-      ...((process.stdin.isTTY && !flags.yes) || flags.fingerprint !== undefined
-        ? []
-        : ["Compare the fingerprint with the other members first."]),
+      ...(flags.yes && flags.fingerprint === undefined
+        ? ["Compare the fingerprint with the other members first."]
+        : []),
       ...(own === undefined && !isLost ? listJoinInstructions(genesis, key.publicKey, unused?.member) : []),
       `next: cairn start ${dir}`,
     ].join("\n"),

@@ -94,7 +94,7 @@ export function addCommands(program: Command) {
     .description("show what a proposal changes, and sign it with a producer's key")
     .argument("<proposal>", "the id of an open proposal, or a proposal file")
     .argument("<dir>", "the directory of a producer")
-    .option("--yes", "do not ask for confirmation")
+    .option("--yes", "confirm without being asked, as a script must")
     .option("--application <file>", "the packed file that the proposal names, if the node has not received it")
     .option("--out <file>", "write the signed proposal to this file, and leave the original unchanged")
     .option("--force", "sign even if a check fails, as with propose")

@@ -59,7 +59,7 @@ export function createConfirmationCallbacks(
         `cairn: this allows ${consent.dirs.join(", ")} to run the code in ${consent.file}, which is ${TRUSTED_CODE_NOTE}\n${NO_CALLS_NOTE}`,
       );
     const whose = flags.key ?? `of ${dirs.join(", ")}`;
-    return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags, flags.key !== undefined);
+    return confirm(`Approve this with the key ${whose}?`, "nothing was signed", flags);
   };
   const { from, to } = difference?.code ?? {};
   const diffCommand = `cairn code diff ${shortenId(from ?? "")} ${flags.application ?? shortenId(to ?? "")} --dir ${dirs[0]}`;

@@ -54,7 +54,7 @@ async function approve(id: string, name: string): Promise<void> {
         .some((each) => each.id === id),
     PATIENCE,
   );
-  await cairn(`producers approve ${id} ${name}`);
+  await cairn(`producers approve ${id} ${name} --yes`);
 }
 
 const isRetired = (name: string, key: string): boolean =>
@@ -97,7 +97,7 @@ async function rotateFounderKey(): Promise<void> {
 /** A producer that misses the end of its key rotation switches to the new key when peers refuse the old one. */
 async function missEndOfRotation(): Promise<void> {
   const { key } = await cairn(`member d --address 127.0.0.1:${basePort + 6}`);
-  await cairn("join d genesis.json --follower");
+  await cairn("join d genesis.json --follower --yes");
   await cairn(`followers admit a ${key}`);
   await start("d");
   await voting(3);
@@ -142,7 +142,7 @@ test("The last approval of a producer's own removal succeeds, although the other
   for (const [index, name] of names.entries()) await cairn(`member ${name} --address 127.0.0.1:${port + 2 * index}`);
   const files = names.map((name) => `${name}/${name}.member.json`).join(" ");
   await cairn(`found ${files} --name second --engine raft --out second.json`);
-  for (const name of names) await cairn(`join ${name} second.json`);
+  for (const name of names) await cairn(`join ${name} second.json --yes`);
   await Promise.all(names.map(start));
   await voting(3);
   const leader = await vi.waitUntil(
@@ -151,5 +151,5 @@ test("The last approval of a producer's own removal succeeds, although the other
   );
   const leaving = names.find((name) => name !== leader);
   const { proposal } = await cairn(`producers propose ${leader} --remove ${leaving} --out removal.json`);
-  expect(await cairn(`producers approve ${proposal} ${leaving}`)).toMatchObject({ status: "active" });
+  expect(await cairn(`producers approve ${proposal} ${leaving} --yes`)).toMatchObject({ status: "active" });
 });

@@ -78,24 +78,25 @@ test("Joining refuses a genesis with another fingerprint, or in which the member
   expect(await joinWith([own, { ...others[0], address: "0.0.0.0:1" }])).toMatchObject(refusal(1, "every interface"));
   expect(await cairn("join acme genesis.json --dry-run")).toMatchObject({ status: 0 });
   expect(existsSync(path("acme/genesis.json"))).toBe(false);
-  const later = await joinWith(others, "--follower");
+  const later = await joinWith(others, "--follower --yes");
   expect(later.out).toContain(`cairn followers admit DIR ${own.key}`);
   expect(later.out).toContain("cairn producers propose DIR --add");
-  const reader = JSON.parse((await cairn("join reader genesis.json --json")).out);
+  const reader = JSON.parse((await cairn("join reader genesis.json --json --yes")).out);
   expect(reader).toMatchObject({ role: "follower", fingerprint, isRecordLost: false });
 });
 
 test("A key gets a first vote record only if it has certainly never run", async () => {
   const { cairn, path, record } = await founded();
   cpSync(path("acme"), path("copy"), { recursive: true, preserveTimestamps: true });
-  await cairn("join acme genesis.json");
+  expect(await cairn("join acme genesis.json")).toMatchObject(refusal(1, "add --yes"));
+  await cairn("join acme genesis.json --yes");
   expect(await cairn("join copy genesis.json")).toMatchObject(refusal(2, "is a copy"));
   rmSync(path("acme/chain.db"));
   expect(await cairn("join acme genesis.json")).toMatchObject(refusal(2, "has a node run with this key"));
   mkdirSync(path("saved"));
   cpSync(path("acme/node.key"), path("saved/node.key"));
-  expect(await cairn("join saved genesis.json --vote-record lost")).toMatchObject({ status: 0 });
-  expect(await cairn("join copy genesis.json --vote-record first")).toMatchObject({ status: 0 });
+  expect(await cairn("join saved genesis.json --vote-record lost --yes")).toMatchObject({ status: 0 });
+  expect(await cairn("join copy genesis.json --vote-record first --yes")).toMatchObject({ status: 0 });
   expect([record("saved"), record("copy")]).toEqual(["missing", "ok"]);
 });
 

@@ -63,7 +63,7 @@ async function upgradeAcrossRestart(): Promise<void> {
     /rules version \d+; approved by node0; needs 1 more approval/,
   );
   await everywhere((api) => api.status().consensus.quorum?.voting === 3 && api.status().sync.state === "synced");
-  const { status, out } = await cairn(`producers approve ${id.slice(0, 8)} net/node1`);
+  const { status, out } = await cairn(`producers approve ${id.slice(0, 8)} net/node1 --yes`);
   expect(out).toMatch(new RegExp(`version 1 -> ${RULES_VERSION}[^]*version ${RULES_VERSION} of the rules is in force`));
   expect(status).toBe(EXIT.ok);
   await everywhere((api) => api.proposals()[0]?.state === "accepted" && api.producerSet().change === null);
@@ -72,7 +72,7 @@ async function upgradeAcrossRestart(): Promise<void> {
 
 /** propose --approve FILE succeeds if the nodes have already made the change in the file. */
 async function submitFinishedChange(): Promise<void> {
-  expect((await cairn("producers approve proposal.json net/node2")).status).toBe(EXIT.ok);
+  expect((await cairn("producers approve proposal.json net/node2 --yes")).status).toBe(EXIT.ok);
   expect(await json(`producers propose --approve proposal.json ${asked(2)}`)).toMatchObject({
     status: "active",
     id: expect.stringMatching(/^[0-9a-f]{64}$/),
@@ -86,7 +86,7 @@ async function refuseUnsafeApproval(): Promise<void> {
   const { publicKey: key } = generateNodeKey();
   writeAtomically(join(root, "new.member.json"), JSON.stringify({ name: "node2", key, address: "127.0.0.1:1" }));
   const { proposal: id } = await json("producers propose net/node0 --replace node2=new.member.json --force");
-  const { status, out, err } = await cairn(`producers approve ${id} net/node1`);
+  const { status, out, err } = await cairn(`producers approve ${id} net/node1 --yes`);
   expect(out).toMatch(new RegExp(`new key +node2 .* another key takes its name: ${key}[^]*forced`));
   expect([status, err]).toEqual([EXIT.no, expect.stringContaining("does not answer at 127.0.0.1:1")]);
   expect(nodes[1]?.api.proposals().at(-1)?.missing).toBe(1);
@@ -112,7 +112,7 @@ async function warnOfLastingApproval(): Promise<void> {
   const times = { openedAt: Date.now(), expiresAt: Date.now() + 3_600_000 };
   const signed = createSignedProposal(chainId, { ...proposal, producers, expiresAt: undefined }, times, read.value.key);
   expect(nodes[1]?.api.publishProposal(signed).ok).toBe(true);
-  const { out } = await cairn(`producers approve ${computeProposalId(chainId, signed)} net/node1`);
+  const { out } = await cairn(`producers approve ${computeProposalId(chainId, signed)} net/node1 --yes`);
   expect(out).toMatch(/expires +\S+, but an approval stays valid until the producers change/);
 }
 
@@ -149,7 +149,7 @@ async function approveOffline(): Promise<void> {
     copyFileSync(join(root, "net/node1", file), join(root, "safe", file));
   const file = JSON.parse(readFileSync(join(root, "proposal.json"), "utf8"));
   writeAtomically(join(root, "offline.json"), JSON.stringify({ ...file, approvals: [] }));
-  const signed = await cairn("producers approve offline.json safe");
+  const signed = await cairn("producers approve offline.json safe --yes");
   expect([signed.status, signed.err]).toEqual([EXIT.ok, expect.stringContaining("the difference is unknown")]);
   const handedIn = await cairn(`producers propose --approve offline.json ${asked(1)}`);
   expect([handedIn.status, handedIn.out]).toEqual([EXIT.ok, expect.stringContaining("new set active from block")]);

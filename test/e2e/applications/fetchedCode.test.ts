@@ -89,7 +89,7 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   const { proposal } = JSON.parse((await cairn("producers propose net/node0 --application files/two --json")).out);
   await until(() => b.api.code?.(files.two.code) !== undefined);
   expect(await b.client.post(`/v1/upgrade/trial?code=${files.two.code}`)).toMatchObject({ works: true });
-  expect((await cairn(`producers approve ${proposal} net/node1`)).out).toMatch(
+  expect((await cairn(`producers approve ${proposal} net/node1 --yes`)).out).toMatch(
     /is isolated.*\n +new operations +tag\n +removed operations +add\n +new collections +notes2\n +removed collections +notes1\n/,
   );
   await write(a);
@@ -125,8 +125,8 @@ test("nobody names isolated code to join a private chain, or to restore, import 
   await cairn("found a/a.member.json b/b.member.json --name c --application files/one --out files/genesis.json");
   cpSync(join(root, "files", "genesis.json"), join(root, "genesis.json"));
   cpSync(join(root, "files", "one"), join(root, "files", "one.cairn"));
-  await cairn(`join a files/genesis.json ${places(0)}`);
-  expect((await cairn(`join b genesis.json ${places(1)}`)).out).toContain("fetches the application's code");
+  await cairn(`join a files/genesis.json ${places(0)} --yes`);
+  expect((await cairn(`join b genesis.json ${places(1)} --yes`)).out).toContain("fetches the application's code");
   expect([installedIn("a"), installedIn("b")]).toEqual([[files.one.code], []]);
   expect((await run("join b genesis.json")).err).toContain("holds a node already");
   const [a] = await Promise.all([start(join(root, "a")), start(join(root, "b"))]);
@@ -170,7 +170,7 @@ test("nobody names isolated code to join a private chain, or to restore, import 
 test("a node fetches the trusted code of its genesis, and does not run it without consent", async () => {
   const trusted = packedToy(1);
   const { root, cairn, places } = await folderWith({ trusted });
-  await cairn(`init a --application files/trusted ${places(0)}`);
+  await cairn(`init a --application files/trusted ${places(0)} --yes`);
   cpSync(join(root, "a", "genesis.json"), join(root, "genesis.json"));
   await cairn(`join b genesis.json --yes ${places(1)}`);
   const a = await start(join(root, "a"));
@@ -182,7 +182,7 @@ test("a node fetches the trusted code of its genesis, and does not run it withou
 test("exports of consecutive periods have the code of an upgrade in a later one", { tags: ["release"] }, async () => {
   const files = { one: isolatedToy(1, 1), two: isolatedToy(2, 2) };
   const { root, cairn, places, installedIn } = await folderWith(files);
-  await cairn(`init a --application files/one ${places(0)}`);
+  await cairn(`init a --application files/one ${places(0)} --yes`);
   cpSync(join(root, "a", "genesis.json"), join(root, "genesis.json"));
   const a = await start(join(root, "a"));
   const height = await write(a);

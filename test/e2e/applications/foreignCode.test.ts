@@ -90,8 +90,8 @@ step(
     await cairn(`member a --address 127.0.0.1:${port} --listen 127.0.0.1:${port}`);
     await cairn(`member b --address 127.0.0.1:${port + 6} --listen 127.0.0.1:${port + 6}`);
     await cairn("found a/a.member.json b/b.member.json --name c --engine raft --application one");
-    await cairn(`join a genesis.json --application one --http 127.0.0.1:${port + 1}`);
-    await cairn(`join b genesis.json --http 127.0.0.1:${port + 7}`);
+    await cairn(`join a genesis.json --application one --http 127.0.0.1:${port + 1} --yes`);
+    await cairn(`join b genesis.json --http 127.0.0.1:${port + 7} --yes`);
     await cairn("join follower genesis.json --yes");
     const nodes = await Promise.all([start(join(root, "a")), start(join(root, "b"))]);
     for (const { stop } of nodes) onStepFinished(stop);
@@ -125,7 +125,7 @@ step(
 
     await cairn("code install follower two");
     await cairn("producers propose a --application two --out proposal.json");
-    await cairn("producers approve proposal.json b --application two");
+    await cairn("producers approve proposal.json b --application two --yes");
   },
 );
 

@@ -95,7 +95,7 @@ test(
     expect(readFileSync(join(root, "read.cairn"))).toEqual(readFileSync(join(root, second.file)));
     expect(await b.client.post(`/v1/upgrade/trial?code=${second.code}`).catch(String)).toContain("has not installed");
     expect(await a.client.get("/openapi.json")).not.toSatisfy(hasTag);
-    const approved = await cairn(`producers approve ${proposal} net/node1`);
+    const approved = await cairn(`producers approve ${proposal} net/node1 --yes`);
     expect(approved).toMatchObject({
       status: "active",
       trials: [{ trial: { collections: [{ name: "notes", changed: 2 }] } }],

@@ -58,7 +58,7 @@ test("A proposal caps a member, and another one ends the cap", async () => {
   expect((await light.get("large")).value).toHaveLength(6_000);
 
   const { proposal } = JSON.parse(await succeed("keys rotate node1 --json"));
-  await succeed(`producers approve ${proposal} node0`);
+  await succeed(`producers approve ${proposal} node0 --yes`);
   const { key } = (await new CairnClient(free.url).producers()).caps[0];
   expect(key).not.toBe(capped.node.key);
   await vi.waitFor(async () => expect((await capped.fetchStatus()).node.key).toBe(key), 60_000);

@@ -56,9 +56,7 @@ export class Organisations implements Reader {
     }
     if (this.#typists.length === 0) throw new Error(`no comment says who types ${line}`);
     let said = "";
-    // A script answers questions by --yes.
-    const typed = line.replace(/ --key governance$/, "$& --yes");
-    for (const name of this.#typists) said += await this.of(name).type(typed);
+    for (const name of this.#typists) said += await this.of(name).type(line);
     // A new node fetches the application once it is admitted, and does not answer for a moment while it starts with it.
     const [, admitted] = /^cairn followers admit \S+ (\w+)\.member\.json/.exec(line) ?? [];
     if (admitted !== undefined) await poll(`${admitted} serves`, SERVES_WITHIN_MS, () => this.of(admitted).status());

@@ -15,6 +15,8 @@ export const INSTALLED = await linkedInstallation();
 /** The guides use the ports from this one on. A terminal moves them to its own range. */
 const DEFAULT_PORT = 26600;
 const TAKES_BASE_PORT = /\bcairn (?:devnet|testnet|dev)\b/;
+/** A reader answers yes when these commands ask. This shell has no terminal, so it passes `--yes`. */
+const ASKS = /\bcairn (?:join|producers (?:approve|propose)|keys rotate|followers (?:keep|drop))\b/g;
 /** These commands run until they are stopped. A reader continues in another terminal when they are ready. */
 const SERVES = /^(?:\w+=\S* )*(?:npx )?cairn (?:devnet|dev|start|gateway)\b/;
 const READY = /^(?:ready|listening) http/m;
@@ -122,7 +124,9 @@ export class Terminal {
 
   /** Gives a reader's command the ports of this terminal. Its own commands need none, and a process id can look like one. */
   #adapt(line: string): string {
-    return this.withOwnPorts(line.replace(TAKES_BASE_PORT, `$& --base-port ${DEFAULT_PORT}`));
+    return this.withOwnPorts(
+      line.replace(TAKES_BASE_PORT, `$& --base-port ${DEFAULT_PORT}`).replaceAll(ASKS, "$& --yes"),
+    );
   }
 
   /** @param variable is printed by the shell after the command, and becomes the answer */

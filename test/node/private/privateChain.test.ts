@@ -331,10 +331,10 @@ async function rotateAfterLoss(): Promise<void> {
   expect([status, err]).toEqual([0, expect.stringContaining("they lose access: late")]);
   expect(out).toMatch(/loses access +follower late \(\w{12}\) of second, unless/);
   await vi.waitUntil(() => keyOf("second") !== old && problemOf("late", "LOCKED_OUT"), WAIT);
-  expect(await cairn("followers keep second")).toMatch(/late +\w{64}[^]*kept 1 follower\n$/);
+  expect(await cairn("followers keep second --yes")).toMatch(/late +\w{64}[^]*kept 1 follower\n$/);
   expect(apiOf("second").admissions()).toMatchObject([{ name: "late", producer: keyOf("second") }]);
-  expect(await cairn("followers drop second")).toContain("dropped 1 follower");
-  expect(await cairn("followers keep second")).toContain("kept 0 followers");
+  expect(await cairn("followers drop second --yes")).toContain("dropped 1 follower");
+  expect(await cairn("followers keep second --yes")).toContain("kept 0 followers");
   expect(await followersAt("second")).toEqual([]);
   expect((await run("followers keep second nobody")).err).toContain(`${old.slice(0, 12)} (a former producer): late`);
   await cairn(`followers admit second ${keyOf("late")}`);
