@@ -220,7 +220,6 @@ export const PROBLEMS = {
   PEER_PORT_TAKES_WRITES: defineNoticeProblem(
     `Writing by HTTP needs a token, but the peer port lets anybody write. ${ACCESS_GUIDE_LINK}`,
   ),
-  HTTP_OPEN: defineWarningProblem(`The chain is private, but the HTTP port lets anybody read. ${ACCESS_GUIDE_LINK}`),
   FOLLOWERS_DIFFER: defineWarningProblem("This producer's key has signed admissions that `followers.json` lacks."),
 } satisfies Readonly<Record<string, { readonly severity: Problem["severity"]; readonly meaning: string }>>;
 export type ProblemCode = keyof typeof PROBLEMS;
@@ -370,7 +369,6 @@ const EMBEDDING_CODES = {
   CONFIG_UNREADABLE: "`config.toml` cannot be read.",
   CONFIG_NOT_TOML: "`config.toml` is not TOML.",
   CONFIG_INVALID: "A setting is unknown, has a wrong value, or contradicts another.",
-  HTTP_NEEDS_TOKEN: "`http.listen` is not loopback, and there is no token.",
   GENESIS_UNREADABLE: "The genesis file cannot be read.",
   GENESIS_NOT_JSON: "The genesis file is not JSON.",
   GENESIS_INVALID: "A field of the genesis is missing, unknown or wrong.",

@@ -264,7 +264,7 @@ export const ERRORS = {
   UNAUTHORIZED: {
     status: 401,
     meaning: "The bearer token is missing or wrong.",
-    example: "this endpoint needs the header Authorization: Bearer TOKEN",
+    example: "this node does not know the token; ask its operator for a current one",
   },
   FORBIDDEN: {
     status: 403,

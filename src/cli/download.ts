@@ -3,6 +3,7 @@ import { describeForeignResponse, isTransientStatus, parseRetryAfterMs } from ".
 import { formatShortMessage } from "../client/errors.ts";
 import { isObject, parseJson } from "../../base/jsonGuards.ts";
 import { readBoundedText } from "../client/request/httpRequest.ts";
+import { PooledNode } from "../client/request/nodePool.ts";
 import { backoffMs, type Platform, WEB_PLATFORM } from "../client/request/platform.ts";
 import { ERROR_BYTES } from "../client/request/responseLimits.ts";
 import { parseRefusal } from "../client/submit/outcome.ts";
@@ -20,8 +21,9 @@ export async function download(
   token: string | undefined,
   platform = WEB_PLATFORM,
 ): Promise<ReadableStream<Uint8Array>> {
+  const node = new PooledNode(url, token, platform);
   for (let attempt = 1; ; attempt++) {
-    const response = await fetchFollowingRedirect(url + path, token, platform).catch((error: unknown) => {
+    const response = await fetchFollowingRedirect(node, path, platform).catch((error: unknown) => {
       throw new Failure("unavailable", `cannot reach ${url}: ${formatShortMessage(error)}`);
     });
     if (response.status === 200 && response.body !== null) return response.body;
@@ -35,14 +37,13 @@ export async function download(
 }
 
 /** Omits the bearer token after a redirect, since even another path on the same proxy may reach another node. */
-async function fetchFollowingRedirect(url: string, token: string | undefined, platform: Platform): Promise<Response> {
-  const headers = { accept: ACCEPT, ...(token && { authorization: `Bearer ${token.trim()}` }) };
-  const response = await platform.fetch(url, { headers, redirect: "manual" });
+async function fetchFollowingRedirect(node: PooledNode, path: string, platform: Platform): Promise<Response> {
+  const response = await node.fetch(path, { headers: { accept: ACCEPT }, redirect: "manual" });
   const location = response.headers.get("location");
   if (response.ok || response.status >= 400 || location === null) return response;
   await response.body?.cancel();
   await platform.sleep(parseRetryAfterMs(response.headers, platform.now()) ?? 0);
-  return platform.fetch(new URL(location, url).href, { headers: { accept: ACCEPT } });
+  return platform.fetch(new URL(location, node.url + path).href, { headers: { accept: ACCEPT } });
 }
 
 async function describeRefusal(url: string, response: Response): Promise<string> {

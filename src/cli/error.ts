@@ -37,7 +37,7 @@ export function toFailure(thrown: unknown): Failure | undefined {
 export function explainClientError({ code, message, details }: ClientError): Failure {
   switch (code) {
     case "REFUSED": {
-      const hint = details.nodeCode === "UNAUTHORIZED" ? "; give it with --token or in CAIRN_TOKEN" : "";
+      const hint = details.nodeCode === "UNAUTHORIZED" ? "; commands take it with --token-file or --token" : "";
       return new Failure(
         "refused",
         `the node refused the request (${details.httpStatus} ${details.nodeCode}): ${message}${hint}`,

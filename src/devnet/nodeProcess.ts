@@ -49,7 +49,7 @@ export interface DevNodeProcessOptions {
   readonly onLine?: (line: string) => void;
   /** Flags of Node.js. */
   readonly nodeFlags?: readonly string[];
-  /** The command that runs the node. Default: `cairn start`. */
+  /** The command that runs the node. Default: `cairn start`, with HTTP that needs no token. */
   readonly command?: readonly string[];
 }
 
@@ -71,7 +71,7 @@ export class DevNodeProcess {
     // The IPC channel closes when this process exits, even if it is killed, which signals the node to stop.
     const child = spawn(
       process.execPath,
-      [...nodeFlags, ...buildCairnArguments(command ?? ["start", node.dir, "--with-parent"])],
+      [...nodeFlags, ...buildCairnArguments(command ?? ["start", node.dir, "--with-parent", "--dev-http"])],
       {
         stdio: ["ignore", "pipe", log, "ipc"],
         serialization: "advanced",

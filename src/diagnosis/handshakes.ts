@@ -15,6 +15,7 @@ import type { NodeStatus, RefusedLink } from "../api/node.ts";
 import { isNodeStatus } from "../client/responseGuards.ts";
 import { describeUnsupportedRelease } from "../client/request/unsupportedRelease.ts";
 import type { Config } from "../directory/config.ts";
+import { findOwnToken } from "../directory/tokens.ts";
 import type { NodeDirectory } from "../directory/nodeDirectory.ts";
 import { toRefusedLink } from "../node/health/refusedLinkAdvice.ts";
 import { toVersionFeatures, describeOutdatedPeer, PROTOCOL_VERSION } from "../node/version.ts";
@@ -29,7 +30,7 @@ const POLL_INTERVAL_MS = 20;
 export const NO_TLS_REASON = "it serves plain HTTP";
 
 /**
- * Fetches the status of the local node, using the address and a token from its settings.
+ * Fetches the status of the local node, with the address and the token in its directory.
  * @returns the status, or an error message
  */
 export async function fetchLocalNodeStatus(
@@ -52,8 +53,9 @@ export async function fetchLocalNodeStatus(
   }
 }
 
-function requestStatus({ host, port, token, tokens, tls }: Config["http"]): Promise<IncomingMessage> {
-  const secret = token ?? tokens[0]?.secret;
+function requestStatus(http: Config["http"]): Promise<IncomingMessage> {
+  const { host, port, tls } = http;
+  const secret = findOwnToken(http);
   const options = {
     host: host === "0.0.0.0" ? "127.0.0.1" : host === "::" ? "::1" : host,
     port,

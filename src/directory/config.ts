@@ -16,7 +16,6 @@ import { readText } from "../system/textFile.ts";
 import {
   BLOCK_REF,
   toEnvironmentName,
-  LOOPBACK,
   parseHostPort,
   type Setting,
   findSetting,
@@ -63,9 +62,13 @@ export interface Config {
   readonly http: {
     readonly host: string;
     readonly port: number;
-    /** Bearer token with all rights. If no token at all is configured, anyone may write. */
+    /** Bearer token with all rights. */
     readonly token: string | undefined;
     readonly tokens: readonly Token[];
+    /** File with more tokens, which the server reads. */
+    readonly tokensFile: string | undefined;
+    /** File to which the server writes the local token of each start. */
+    readonly localTokenFile: string;
     readonly readWithoutToken: boolean;
     /** Public host names of the node. */
     readonly names: readonly string[];
@@ -109,7 +112,7 @@ export interface LoadedConfig {
 }
 
 export interface ConfigError {
-  readonly code: "CONFIG_UNREADABLE" | "CONFIG_NOT_TOML" | "CONFIG_INVALID" | "HTTP_NEEDS_TOKEN";
+  readonly code: "CONFIG_UNREADABLE" | "CONFIG_NOT_TOML" | "CONFIG_INVALID";
   /** One message per problem, with the setting's name and source. */
   readonly problems: readonly string[];
 }
@@ -129,6 +132,7 @@ export interface ConfigSources {
 const NON_SETTING_VARIABLES = new Set([
   "CAIRN_URL",
   "CAIRN_TOKEN",
+  "CAIRN_TOKEN_FILE",
   "CAIRN_KEY",
   "CAIRN_SIGNER",
   "CAIRN_PASSPHRASE_FILE",
@@ -178,8 +182,6 @@ export function resolveConfig(text: string, file: string, sources: ConfigSources
   const config = buildConfig(values, dirname(file));
   const contradictions = [...listUnpairedTlsSettings(values), ...listConflictingSettings(config)];
   if (contradictions.length > 0) return err({ code: "CONFIG_INVALID", problems: contradictions });
-  const refused = findMissingTokenError(config, settings);
-  if (refused !== undefined) return err({ code: "HTTP_NEEDS_TOKEN", problems: [refused] });
   return ok({ config, file, settings, warnings: environment.warnings });
 }
 
@@ -385,6 +387,8 @@ function buildConfig(values: ReadonlyMap<SettingName, SettingValue>, dir: string
       ...http,
       token: text("http.token") || undefined,
       tokens: (values.get("http.tokens") as readonly string[]).flatMap((each) => parseToken(each) ?? []),
+      tokensFile: text("http.tokensFile") === "" ? undefined : path("http.tokensFile"),
+      localTokenFile: resolve(dir, "local.token"),
       readWithoutToken: values.get("http.readWithoutToken") as boolean,
       names: values.get("http.names") as readonly string[],
       origins: values.get("http.origins") as readonly string[],
@@ -436,27 +440,10 @@ function listUnpairedTlsSettings(values: ReadonlyMap<SettingName, SettingValue>)
   return ["http.certificate and http.certificateKey belong together: set both, or none"];
 }
 
-function listConflictingSettings({ consensus, http }: Config): string[] {
-  const problems: string[] = [];
-  if (!http.readWithoutToken && !hasToken(http)) {
-    problems.push("http.readWithoutToken is false, and there is no token in http.tokens: nobody could read");
-  }
-  if (consensus.heartbeatMs < consensus.electionTimeoutMs) return problems;
+function listConflictingSettings({ consensus }: Config): string[] {
+  if (consensus.heartbeatMs < consensus.electionTimeoutMs) return [];
   return [
-    ...problems,
     `consensus.heartbeatMs (${consensus.heartbeatMs}) must be less than consensus.electionTimeoutMs ` +
       `(${consensus.electionTimeoutMs}): the other producers would mistake every pause for a dead leader`,
   ];
-}
-
-export function hasToken({ token, tokens }: Config["http"]): boolean {
-  return token !== undefined || tokens.length > 0;
-}
-
-/** Returns an error message if HTTP listens beyond loopback without a token, so that anybody could write. */
-function findMissingTokenError({ http }: Config, settings: readonly ResolvedSetting[]): string | undefined {
-  if (hasToken(http) || LOOPBACK.test(http.host)) return undefined;
-  const listen = settings.find(({ setting }) => setting.name === "http.listen");
-  const from = listen === undefined ? "" : ` (${describeSettingSource(listen.source)})`;
-  return `http.listen is ${http.host}:${http.port}${from}, which others can reach, and there is no http.token: set one, or listen on 127.0.0.1`;
 }

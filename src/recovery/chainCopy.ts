@@ -144,9 +144,9 @@ export function writeCopyState(
     nowMs: Date.now(),
   };
   const successor = buildRecoveryGenesis(recovery, { state: { parts, root }, unsignedExpiry: 0 });
-  const { private: _, barred: __, ...members } = successor.value as Readonly<Record<string, object>>;
+  const { barred: _, ...members } = successor.value as Readonly<Record<string, object>>;
   const continues = { ...members["continues"], chainId };
-  const made = parseGenesis({ ...members, name: DEV_CHAIN_NAME, engine: "raft", continues });
+  const made = parseGenesis({ ...members, name: DEV_CHAIN_NAME, engine: "raft", private: true, continues });
   if (!made.ok) throw new Failure("refused", `no chain can be made of this state: ${made.error.message}`);
   return made.value;
 }

@@ -23,6 +23,7 @@ import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { FakeNode, NOW, PRODUCER } from "../http/fakeNode.ts";
 import { fetchStallReason } from "../../src/cli/operate/stallWarning.ts";
 import Database from "better-sqlite3";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const CLI = fileURLToPath(new URL("../../src/cli/run.ts", import.meta.url));
 const BASE_PORT = await reservePorts();
@@ -652,7 +653,7 @@ describe("cairn devnet", () => {
 });
 
 async function status(url: string): Promise<{ irreversible: { height: number }; head: { height: number } }> {
-  return (await fetch(`${url}/v1/status`)).json() as Promise<never>;
+  return (await fetchAsOwner(`${url}/v1/status`)).json() as Promise<never>;
 }
 
 /** Process id of the node that runs in a directory, from its lock file. */

@@ -82,8 +82,10 @@ export function* provoked(contract: ContractDocument, self: string): Generator<C
 /** Requests without the right token, to a node that has one. */
 export function* unauthorized(contract: ContractDocument): Generator<Case, void, undefined> {
   for (const operation of contract.operations) {
-    if ((operation.security?.[0]?.token?.[0] ?? "read") === "read") continue;
-    for (const authorization of [undefined, "Bearer wrong", "Bearer ", "Basic c2VjcmV0", "secret", "Bearer secretx"]) {
+    if (operation.security?.[0]?.token === undefined) continue;
+    // The right token in Basic authentication allows only reading.
+    const basic = operation.security[0].token[0] === "read" ? "Basic d3Jvbmc=" : "Basic c2VjcmV0";
+    for (const authorization of [undefined, "Bearer wrong", "Bearer ", basic, "secret", "Bearer secretx"]) {
       const headers = { ...JSON_HEADERS, ...(authorization === undefined ? {} : { authorization }) };
       const request = { method: operation.method, path: operation.path, headers, body: PUT };
       yield { operation, what: `authorization ${authorization}`, expected: [401], request };

@@ -33,7 +33,7 @@ const CONNECTIONS = 1_000;
 export async function runContract({ basePort, slow, note }: ContractOptions): Promise<ContractReport> {
   return withNetwork({ producers: 1, followers: 1, basePort }, async (network) => {
     const [open, guarded] = network.nodes as [NodeProcess, NodeProcess];
-    await open.start();
+    await open.start(["--dev-http"]);
     await guarded.start(["--set", `http.token=${TOKEN}`, "--set", "mempool.transactions=1"]);
     await network.awaitLeader();
     const contract = new ContractDocument(await (await fetch(`${open.url}/openapi.json`)).json());

@@ -109,21 +109,12 @@ describe("An unknown name", () => {
   });
 });
 
-describe("HTTP that others can reach", () => {
-  test.each(["0.0.0.0:80", "10.0.0.1:80", "[::]:80", "example.org:80", "127.0.0.1.example.org:80"])(
-    "%s is refused without a token",
-    (listen) => {
-      const text = `[http]\nlisten = "${listen}"\n`;
-      const refused = resolveConfig(text, "config.toml", {});
-      expect(refused.ok ? undefined : refused.error.code).toBe("HTTP_NEEDS_TOKEN");
-      expect(resolve(`${text}token = "t"`).config.http.token).toBe("t");
-    },
-  );
-
-  test.each(["127.0.0.1:80", "127.9.9.9:80", "localhost:80", "[::1]:80"])("%s needs no token", (listen) => {
-    expect(resolve(`[http]\nlisten = "${listen}"`).config.http.token).toBeUndefined();
-  });
-});
+test.each(["127.0.0.1:80", "0.0.0.0:80"])(
+  "HTTP at %s publishes nothing, also without a token in the settings",
+  (listen) => {
+    expect(resolve(`[http]\nlisten = "${listen}"`).config.http).toMatchObject({ readWithoutToken: false, tokens: [] });
+  },
+);
 
 test("The files of HTTPS are relative to the settings, and both are needed", () => {
   const certificate = 'certificate = "tls/node.crt"';
@@ -133,7 +124,7 @@ test("The files of HTTPS are relative to the settings, and both are needed", () 
 });
 
 describe("Tokens of HTTP", () => {
-  test("A token has a name, a right and a secret, and lets HTTP listen for others", () => {
+  test("A token has a name, a right and a secret", () => {
     const text =
       '[http]\nlisten = "0.0.0.0:80"\nreadWithoutToken = false\ntokens = ["grafana read 5f0c", "anna operate 81d2"]';
     expect(resolve(text).config.http.tokens).toEqual([
@@ -150,10 +141,6 @@ describe("Tokens of HTTP", () => {
       expect(problem).not.toContain("7ea1");
     },
   );
-
-  test("Settings with which nobody could read are refused", () => {
-    expect(problems("[http]\nreadWithoutToken = false")[0]).toContain("nobody could read");
-  });
 });
 
 test("A heartbeat must be shorter than the election timeout", () => {

@@ -8,6 +8,7 @@ import { expect, test } from "vitest";
 import { LoadClient, makeTransaction } from "../../tools/network/loadClient.ts";
 import { CAIRN, type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
 import { reservePorts } from "../fixtures/resources.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 test("an auditor raises no alarm about nodes that differ in reversible blocks only, and they agree when they meet again", async () => {
   await withNetwork({ producers: 3, followers: 0, basePort: await reservePorts() }, async (network) => {
@@ -22,7 +23,9 @@ test("an auditor raises no alarm about nodes that differ in reversible blocks on
     const cairn = (...args: string[]) => spawnSync(process.execPath, [CAIRN, ...args], { encoding: "utf8" });
     // The request must come soon, since a leader that hears nobody stops making blocks after a while.
     const links = (switched: "off" | "on") =>
-      Promise.all(others.map(({ node }) => fetch(`${alone.url}/v1/peers/${node.key}/${switched}`, { method: "POST" })));
+      Promise.all(
+        others.map(({ node }) => fetchAsOwner(`${alone.url}/v1/peers/${node.key}/${switched}`, { method: "POST" })),
+      );
     const audit = () => {
       const flags = ["--genesis", join(alone.node.dir, "genesis.json"), "--dir", `${alone.node.dir}-audit`, "--once"];
       const { status, stdout } = cairn("audit", ...network.nodes.map(({ url }) => url), ...flags, "--json");

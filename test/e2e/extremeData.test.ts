@@ -20,6 +20,7 @@ import { POSTGRES, PostgresServer } from "../fixtures/postgres.ts";
 import { makeExtremeChain, readGenesis, type Sent } from "../readers/extremeChain.ts";
 import { at, cairn, root, running, start, stop } from "../readers/nodes.ts";
 import { TEST_SEED } from "../fixtures/seed.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 /** Both chains have less than 3 MB. Encodings and escapes may make that ten times as much, but no more. */
 const OUTPUT_MAX = 30_000_000;
@@ -59,7 +60,7 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
 
   // oxlint-disable-next-line no-explicit-any
   const get = async (path: string): Promise<any> => {
-    const response = await fetch(url + path);
+    const response = await fetchAsOwner(url + path);
     expect(response.status, path).toBe(200);
     return response.json();
   };

@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { LoadClient, makeTransaction } from "../../tools/network/loadClient.ts";
 import { CAIRN, type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
 import { reservePorts } from "../fixtures/resources.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 test("a link that was switched off stays off after kill -9, and brings the chain at once when it is switched on", async () => {
   await withNetwork({ producers: 1, followers: 1, basePort: await reservePorts() }, async (network) => {
@@ -29,7 +30,7 @@ test("a link that was switched off stays off after kill -9, and brings the chain
       off: [{ key: producer.node.key, name: "node0" }],
     });
     expect((await follower.fetchStatus()).head.height).toBeLessThan(head.height);
-    expect(await (await fetch(`${follower.url}/metrics`)).text()).toMatch(/^cairn_p2p_peers_off 1$/m);
+    expect(await (await fetchAsOwner(`${follower.url}/metrics`)).text()).toMatch(/^cairn_p2p_peers_off 1$/m);
 
     expect(cairn("peers", "on", producer.node.key).status).toBe(0);
     await network.awaitConvergence();

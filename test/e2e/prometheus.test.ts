@@ -8,6 +8,7 @@ import { poll, withNetwork } from "../../tools/network/processes.ts";
 import { ALERTS, dashboardQueries } from "../fixtures/monitoring.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 import { blocksOf, readGuide } from "./guides/page.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const PORT = await reservePorts();
 const isThere = spawnSync("promtool", ["--version"]).status === 0;
@@ -43,7 +44,7 @@ test.skipIf(!isThere)("every panel of the dashboard has something to show", asyn
       for (const { title, query } of dashboardQueries()) {
         const answered = await poll(title, 60_000, async () => {
           const url = `http://127.0.0.1:${PORT}/api/v1/query?query=${encodeURIComponent(query)}`;
-          const response = await fetch(url).catch(() => undefined);
+          const response = await fetchAsOwner(url).catch(() => undefined);
           if (response === undefined || response.status === 503) return undefined; // it starts
           const answer = (await response.json()) as Answer;
           return answer.status === "error" || answer.data.result.length > 0 ? answer : undefined;

@@ -2,6 +2,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { listRouteErrors, type Route, RIGHTS } from "../../src/api/route.ts";
+import { PAGE_FILES } from "../../src/http/routes/explorerRoutes.ts";
 import { makeHttpApp } from "../../src/http/server.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { appOf, FakeNode } from "./fakeNode.ts";
@@ -23,7 +24,7 @@ test("The example of every route passes the check of its answer", () => {
 
 test("Every route accepts exactly the tokens that have its declared right", async () => {
   const tokens = RIGHTS.map((right) => ({ name: right, right, secret: right }));
-  const app = await makeHttpApp(new FakeNode(), { token: undefined, tokens, readWithoutToken: false, log: SILENT });
+  const app = await makeHttpApp(new FakeNode(), { tokens, readWithoutToken: false, log: SILENT });
   const ranks = ["none", ...RIGHTS];
   for (const { method, path, right } of ROUTES) {
     const accepted: string[] = [];
@@ -35,6 +36,22 @@ test("Every route accepts exactly the tokens that have its declared right", asyn
     }
     expect(accepted, `${method} ${path}`).toEqual(ranks.slice(ranks.indexOf(right)));
   }
+});
+
+test("With default settings, only health checks and the files of pages answer without a token", async () => {
+  const app = await makeHttpApp(new FakeNode(), { log: SILENT });
+  const declared = ROUTES.map(({ method, path }) => [method, path] as const);
+  // The server's own table also has the routes that nothing declares.
+  const served = [...app.printRoutes({ commonPrefix: false }).matchAll(/\(([A-Z, ]+)\)/g)].length;
+  const undeclared = ["/openapi.json", "/playground", ...Object.keys(PAGE_FILES)];
+  expect(served).toBe(new Set([...ROUTES.map(({ path }) => path), ...undeclared]).size);
+  const open = new Set<string>();
+  for (const [method, path] of [...declared, ...undeclared.map((each) => ["GET", each] as const)])
+    for (const each of method === "GET" ? ["GET", "HEAD"] : [method]) {
+      const { statusCode } = await app.inject({ method: each, url: `${path.replaceAll(/:\w+|\*/g, "x")}?unknown=1` });
+      if (statusCode !== 401) open.add(path);
+    }
+  expect(open).toEqual(new Set(["/health/live", "/health/ready", "/playground", ...Object.keys(PAGE_FILES)]));
 });
 
 test("Every error with which the guards refuse a request is declared for its route", async () => {
@@ -58,7 +75,7 @@ test("Every error with which the guards refuse a request is declared for its rou
 
 test("A listed page may use every route that needs only the right to read", async () => {
   const origin = "https://app.example.org";
-  const app = await makeHttpApp(new FakeNode(), { token: undefined, origins: [origin], log: SILENT });
+  const app = await makeHttpApp(new FakeNode(), { isOpen: true, origins: [origin], log: SILENT });
   for (const { method, path } of ROUTES.filter(({ right }) => right === "read")) {
     const url = `${path.replaceAll(/:\w+|\*/g, "x")}?unknown=1`;
     const asked = await app.inject({

@@ -11,6 +11,7 @@ import { ReadSet } from "../../src/node/reads/readSet.ts";
 import { SILENT } from "../../src/system/logging.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../fixtures/soleNode.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const runs: string[] = [];
 const byId = z.object({ id: z.string() });
@@ -42,7 +43,7 @@ async function open(queries: readonly object[], url = node.url, headers = {}) {
   const stop = new AbortController();
   ends.push(() => stop.abort());
   const init = { method: "POST", body: JSON.stringify({ queries }), signal: stop.signal };
-  const response = await fetch(`${url}/v1/live`, {
+  const response = await (url === node.url ? fetchAsOwner : fetch)(`${url}/v1/live`, {
     ...init,
     headers: { "content-type": "application/json", ...headers },
   });
@@ -64,7 +65,7 @@ async function open(queries: readonly object[], url = node.url, headers = {}) {
 const row = (id: string) => ({ name: "row", input: { id } });
 
 async function serverWith(options: Partial<HttpOptions>, api = node.api): Promise<string> {
-  const http = await startHttp(api, { host: "127.0.0.1", port: 0, token: undefined, log: SILENT, ...options });
+  const http = await startHttp(api, { host: "127.0.0.1", port: 0, isOpen: true, log: SILENT, ...options });
   ends.push(() => http.close());
   return http.url;
 }
@@ -127,7 +128,7 @@ test("A client gets the failure of a live query, then its answer, and also an an
 });
 
 test("At the limit a visitor is refused and polls, while holders of a token and streams of blocks are served", async () => {
-  const url = await serverWith({ liveQueries: 2, token: "secret" });
+  const url = await serverWith({ liveQueries: 2, token: "secret", readWithoutToken: true });
   const statuses = [
     await open([row("x"), row("y")], url),
     await open([row("x")], url),
@@ -136,7 +137,7 @@ test("At the limit a visitor is refused and polls, while holders of a token and 
   ].map(({ status }) => status);
   expect(statuses).toEqual([200, 503, 503, 200]);
   const told: unknown[] = [];
-  const client = new CairnClient(url);
+  const client = new CairnClient(url, { token: "unknown" });
   ends.push(
     client.for(BOARD).live.row({ id: "x" }, (value) => told.push(value), { onError: (error) => told.push(error) }),
   );
@@ -170,7 +171,7 @@ test("A poll gets each answer once, and ends", async () => {
   const { height } = await set("polled", 1);
   const body = JSON.stringify({ queries: [row("polled"), { name: "height" }], once: true });
   const init = { method: "POST", headers: { "content-type": "application/json" }, body };
-  expect((await (await fetch(`${node.url}/v1/live`, init)).text()).match(/\{.*/g)).toEqual([
+  expect((await (await fetchAsOwner(`${node.url}/v1/live`, init)).text()).match(/\{.*/g)).toEqual([
     `{"index":0,"height":${height},"more":true,"result":1}`,
     `{"index":1,"height":${height},"result":${height}}`,
   ]);

@@ -31,7 +31,7 @@ function makeCertificate(name: string, days = 2): void {
 async function serve(options = {}, node = new FakeNode()) {
   const lines: string[] = [];
   const log = { ...SILENT, write: (_level: unknown, _layer: unknown, message: string) => void lines.push(message) };
-  server = await startHttp(node, { host: "127.0.0.1", port: 0, token: undefined, tls, log, ...options });
+  server = await startHttp(node, { host: "127.0.0.1", port: 0, isOpen: true, tls, log, ...options });
   return { url: server.url, port: Number(new URL(server.url).port), lines };
 }
 

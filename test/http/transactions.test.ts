@@ -206,7 +206,7 @@ describe("POST /v1/transactions", () => {
 
   test("A transaction that is too large for the node is a 413 with both sizes, and in a batch an error in its line", async () => {
     const node = new FakeNode();
-    const app = await makeHttpApp(node, { token: undefined, log: SILENT, transactionBytes: 200 });
+    const app = await makeHttpApp(node, { isOpen: true, log: SILENT, transactionBytes: 200 });
     const put = (bytes: number) => JSON.stringify({ put: { key: "a", value: "v".repeat(bytes) } });
     const post = (url: string, payload: string, type: string) =>
       app.inject({ method: "POST", url, payload, headers: { "content-type": type } });

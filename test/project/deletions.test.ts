@@ -60,7 +60,7 @@ const HARMLESS = `
   storage/derived/treeTable storage/derived/treeLog storage/chain/historyRootCache inspect/replay/resumableAudit runtime/isolation/memoryImageCache
   backup/auditedParts storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication
   node/reads/servingVersions cli/code/projectChecks directory/restartBlocksFile backup/resumableImport
-  cli/founding/sourcesNote gateway/webhook directory/finalityConflictFile cli/backup/snapshot
+  cli/founding/sourcesNote gateway/webhook directory/finalityConflictFile cli/backup/snapshot http/guards/localTokenFiles
 `
   .trim()
   .split(/\s+/);

@@ -17,6 +17,7 @@ import {
   stop,
   withholdHistory,
 } from "./nodes.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const GAP = /blocks 7 to 21/i;
 const url = (name = "node"): string => running.get(name)!.url;
@@ -53,7 +54,7 @@ test("Status, metrics and doctor name the gap", async () => {
   const status = await json(`status --url ${url()}`);
   expect(status).toMatchObject({ firstHeight: 22, archived: [{ from: 1, to: 6 }] });
   expect(status.problems).toContainEqual(expect.objectContaining({ code: "HISTORY_GAP", facts: { from: 7, to: 21 } }));
-  expect(await (await fetch(`${url()}/metrics`)).text()).toMatch(/code="HISTORY_GAP".* 1$/m);
+  expect(await (await fetchAsOwner(`${url()}/metrics`)).text()).toMatch(/code="HISTORY_GAP".* 1$/m);
   expect((await run("doctor stopped")).out).toMatch(GAP);
 });
 

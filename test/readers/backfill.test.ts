@@ -16,9 +16,10 @@ import { makeChain } from "../fixtures/makeChain.ts";
 import { reserveAddress, reservePorts } from "../fixtures/resources.ts";
 import { chainOf } from "../node/filledNode.ts";
 import { at, cairn, followerOn, reached, running, signSnapshot, start, startJoining, stop } from "./nodes.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const BLOCKS = 40;
-const get = async (name: string, path: string) => (await fetch(`${running.get(name)!.url}/v1/${path}`)).json();
+const get = async (name: string, path: string) => (await fetchAsOwner(`${running.get(name)!.url}/v1/${path}`)).json();
 const copy = (name: string) => copyHistory(at(name), chainOf(at("chain")).chainId);
 let address: string;
 

@@ -9,6 +9,7 @@ import { readExport } from "../../src/inspect/exportChain.ts";
 import { type Answer, answerOf } from "../fixtures/commandLine.ts";
 import { type Access, type Column, type Facts, type Lack, Refusal } from "./cells.ts";
 import { at } from "./nodes.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 /** Answers are JSON of many shapes. */
 // oxlint-disable-next-line no-explicit-any
@@ -55,7 +56,7 @@ function request(path: string, needs: readonly Lack[], read: Reading = withRecei
     accesses: ["URL"],
     needs,
     async ask(url, facts) {
-      const response = await fetch(url + filled(path, facts));
+      const response = await fetchAsOwner(url + filled(path, facts));
       const text = await response.text();
       if (!response.ok) throw new Refusal(text);
       return read(path === "/" ? text : JSON.parse(text), facts, url);

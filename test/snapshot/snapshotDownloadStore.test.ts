@@ -13,6 +13,7 @@ import type { RunningNode } from "../../src/node/apiTypes.ts";
 import { verifyNode } from "../inspect/verifyNode.ts";
 import { directoryOf, fillNode, startIn, transactionOf } from "../node/filledNode.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const BLOCKS = 6_000;
 const root = scratchDirectory();
@@ -47,7 +48,7 @@ it("a new node begins with the snapshot within the same process, and gives it to
   const asking = (async () => {
     while (!isOver)
       for (const path of ["/v1/status", "/v1/blocks/head", "/v1/kv/first", "/metrics"])
-        answers.add(`${path} ${(await fetch(http.url + path)).status}`);
+        answers.add(`${path} ${(await fetchAsOwner(http.url + path)).status}`);
   })();
   const heights: number[] = [];
   node.api.onIrreversible((height) => heights.push(height));
@@ -61,7 +62,7 @@ it("a new node begins with the snapshot within the same process, and gives it to
       toHex(producer.api.read(utf8("after"), "irreversible")),
     );
     expect(heights.at(-1)).toBeGreaterThanOrEqual(height);
-    expect(await (await fetch(`${http.url}/v1/status`)).json()).toMatchObject({
+    expect(await (await fetchAsOwner(`${http.url}/v1/status`)).json()).toMatchObject({
       snapshot: { bytes: expect.anything() },
     });
   } finally {

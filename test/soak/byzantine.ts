@@ -8,6 +8,7 @@ import { verifySignature } from "../../src/system/signatureThreadPool.ts";
 import { type NetworkProcesses, type NodeProcess, poll } from "../../tools/network/processes.ts";
 import { BEHAVIOUR_NAMES } from "../../tools/sim/byzantine/producer.ts";
 import { crashUnderLoad, type SoakOptions, type SoakReport } from "./underLoad.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const BYZANTINE_PRODUCER = fileURLToPath(new URL("./byzantineProducer.ts", import.meta.url));
 /** The producer that leads the first view, and every fourth one after it. */
@@ -108,7 +109,7 @@ export function keepEvidence({ port, note }: SoakOptions): Promise<SoakReport> {
 }
 
 async function ask<T>(node: NodeProcess, path: string): Promise<T> {
-  const response = await fetch(`${node.url}${path}`, { signal: AbortSignal.timeout(NAMED_WITHIN_MS) });
+  const response = await fetchAsOwner(`${node.url}${path}`, { signal: AbortSignal.timeout(NAMED_WITHIN_MS) });
   return (await response.json()) as T;
 }
 

@@ -15,6 +15,7 @@ import { readResourceUsage } from "../../tools/network/resourceUsage.ts";
 import { Load, type SoakOptions, type SoakReport, crashUnderLoad } from "./underLoad.ts";
 import { createSeededRandom } from "../../base/random.ts";
 import { TEST_SEED } from "../fixtures/seed.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const BYZANTINE_SOURCE = fileURLToPath(new URL("./byzantineSource.ts", import.meta.url));
 /** A live node may be this many blocks behind what another node says a moment later. */
@@ -276,6 +277,6 @@ export function join(bySnapshot: boolean, options: SoakOptions): Promise<SoakRep
 
 /** Returns the longest step since the last call, ms. */
 async function longestStepMs({ url }: NodeProcess): Promise<number> {
-  const metrics = await (await fetch(`${url}/metrics`)).text();
+  const metrics = await (await fetchAsOwner(`${url}/metrics`)).text();
   return 1_000 * Number(/^\w*replica_longest_step_seconds (\S+)$/m.exec(metrics)?.[1]);
 }

@@ -10,6 +10,7 @@ import { runBuilt } from "../fixtures/builtPackage.ts";
 import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
 import { AGREEMENTS_PORT, AS_AUDITOR, COMMAND_VARIABLES, decide, nodeIn, PRODUCERS } from "./makeAgreements.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 await awaitPorts(AGREEMENTS_PORT);
 
@@ -23,7 +24,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
   const histories = JSON.parse(read("histories.json"));
   const { calls, height } = JSON.parse(read("scheduled.json"));
   const callsAt = async ({ url }: Pick<NodeProcess, "url">): Promise<unknown[]> =>
-    ((await (await fetch(`${url}/v1/scheduled`)).json()) as { calls: unknown[] }).calls;
+    ((await (await fetchAsOwner(`${url}/v1/scheduled`)).json()) as { calls: unknown[] }).calls;
 
   test("The saved proofs and the signed snapshot verify", async () => {
     await cairn("tx verify transaction-proof.json --genesis genesis.json");
@@ -81,7 +82,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "agreements"))("Rel
         await poll("the lapse of door", 60_000, async () => (await callsAt(north)).length === 0 || undefined, 250);
         await decide(cairn, "--limit blockTransactions=10000");
         await expect
-          .poll(async () => (await fetch(`${north.url}/v1/producers`)).json())
+          .poll(async () => (await fetchAsOwner(`${north.url}/v1/producers`)).json())
           .toMatchObject({ limits: { signaturesRequired: true, blockTransactions: 10_000 } });
 
         await cairn("follow --to follow.sqlite --once");

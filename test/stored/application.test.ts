@@ -9,6 +9,7 @@ import { runBuilt } from "../fixtures/builtPackage.ts";
 import { awaitPorts, scratchDirectory } from "../fixtures/resources.ts";
 import { storedArchives, unpack } from "./make.ts";
 import { APPLICATION_PORT, linkPackage } from "./makeApplication.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const GENESIS = "--genesis net/node0/genesis.json";
 
@@ -74,7 +75,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
     test("They answer as before, take a write, continue the copy in SQLite, and execute all blocks alike", async () => {
       await network.awaitConvergence();
       for (const { url } of network.nodes) expect(await listAt(url)).toEqual(stored);
-      const producers = await (await fetch(`${first.url}/v1/producers`)).json();
+      const producers = await (await fetchAsOwner(`${first.url}/v1/producers`)).json();
       expect(producers).toMatchObject(isPacked ? { terms: { private: true } } : {});
       await cairn('call add {"id":"e","text":"today"}');
 

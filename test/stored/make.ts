@@ -18,6 +18,7 @@ import { makeAgreements } from "./makeAgreements.ts";
 import { makeApplication } from "./makeApplication.ts";
 import { makeDocuments } from "./makeDocuments.ts";
 import { copyKeyInto } from "../fixtures/nodeDirectories.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const KINDS = ["raft", "vsr", "bft", "killed", "application", "agreements", "documents"] as const;
 type Kind = (typeof KINDS)[number];
@@ -150,7 +151,7 @@ class Network {
   }
 
   async #get<T>(i: number, path: string): Promise<T> {
-    const response = await fetch(`http://127.0.0.1:${BASE_PORT + 10 * i + 1}${path}`);
+    const response = await fetchAsOwner(`http://127.0.0.1:${BASE_PORT + 10 * i + 1}${path}`);
     // A node that is still starting answers 503.
     if (!response.ok) throw new Error(`${path}: ${response.status}`);
     return (await response.json()) as T;

@@ -20,6 +20,7 @@ import {
 } from "./cpuBreakdown.ts";
 import { measureThroughput, type ThroughputSettings } from "./throughput.ts";
 import { warmUpFor } from "./warmUp.ts";
+import { fetchAsOwner } from "../network/fetchAsOwner.ts";
 
 interface Counts {
   readonly blocks: number;
@@ -160,7 +161,7 @@ function computeNodeCost(node: NodeProcess, leads: boolean, from: Counts, to: Co
 }
 
 async function fetchMetricCounters(node: NodeProcess): Promise<Counts> {
-  const text = await (await fetch(`${node.url}/metrics`)).text();
+  const text = await (await fetchAsOwner(`${node.url}/metrics`)).text();
   const sum = (name: string): number =>
     [...text.matchAll(new RegExp(`^${name} (\\S+)$`, "gm"))].reduce((total, [, value]) => total + Number(value), 0);
   return {

@@ -11,6 +11,7 @@ import { readResourceUsage, formatResourceUsage } from "../network/resourceUsage
 import { round } from "./statistics.ts";
 import { flag, type FlagsOf, integer } from "./flags.ts";
 import { defineBenchmark } from "./runner.ts";
+import { getOwnerHeaders, fetchAsOwner } from "../network/fetchAsOwner.ts";
 
 const BATCH_MS = 20;
 const SAMPLE_MS = 250;
@@ -87,7 +88,7 @@ async function measureKeyPagingCost(network: NetworkProcesses, { pagesLoad, seco
     // List at least the prefilled keys. This ends even if writes outpace the listing, since new keys sort after them.
     for (let cursor = ""; performance.now() < until || pages * PAGE_KEYS < keys; pages++) {
       const asked = performance.now();
-      const answer = await fetch(`${leader.url}/v1/kv?prefix=&limit=${PAGE_KEYS}${cursor}`);
+      const answer = await fetchAsOwner(`${leader.url}/v1/kv?prefix=&limit=${PAGE_KEYS}${cursor}`);
       const { next } = (await answer.json()) as { next: string | null };
       cursor = next === null ? "" : `&cursor=${next}`;
       slowestMs = Math.max(slowestMs, performance.now() - asked);
@@ -161,7 +162,7 @@ async function runUnderLoad(
 }
 
 async function fetchCpuSeconds(node: NodeProcess): Promise<number> {
-  const text = await (await fetch(`${node.url}/metrics`)).text();
+  const text = await (await fetchAsOwner(`${node.url}/metrics`)).text();
   return Number(/^cairn_process_cpu_seconds_total (\S+)/m.exec(text)?.[1]);
 }
 
@@ -178,7 +179,7 @@ class StreamReader {
   hasEnded = false;
 
   constructor(url: string) {
-    this.#request = get(`${url}/v1/stream`, { agent: false }, (response) => {
+    this.#request = get(`${url}/v1/stream`, { agent: false, headers: getOwnerHeaders(url) }, (response) => {
       this.isOpen = true;
       response.on("data", (chunk: Buffer) => this.#onChunk(chunk));
       response.on("error", () => undefined);

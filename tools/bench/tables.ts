@@ -10,6 +10,7 @@ import { withCluster } from "./cluster.ts";
 import { quantile, round } from "./statistics.ts";
 import { flag, type FlagsOf, integer } from "./flags.ts";
 import { defineBenchmark, formatMarkdownTable } from "./runner.ts";
+import { fetchAsOwner } from "../network/fetchAsOwner.ts";
 
 const OWNERS = 4;
 const LOTS = `
@@ -120,7 +121,10 @@ async function measureTableRequests(
 
 async function measureRequestMs(url: string): Promise<number> {
   const began = performance.now();
-  const page = (await (await fetch(url)).json()) as { readonly entries?: unknown[]; readonly versions?: unknown[] };
+  const page = (await (await fetchAsOwner(url)).json()) as {
+    readonly entries?: unknown[];
+    readonly versions?: unknown[];
+  };
   const ms = performance.now() - began;
   if ((page.entries ?? page.versions)?.length !== PAGE)
     throw new Error(`${url} has no full page: ${JSON.stringify(page)}`);

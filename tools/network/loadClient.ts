@@ -7,6 +7,7 @@ import { encodeTransaction, computeTransactionId } from "../../chain/block/trans
 import { WAIT_MAX_MS } from "../../src/api/limits.ts";
 import { encodeKvPayload } from "../../src/kv/kvPayload.ts";
 import { toHex, utf8 } from "../../base/bytes.ts";
+import { getOwnerHeaders } from "./fetchAsOwner.ts";
 
 export interface LoadTransaction {
   readonly id: string;
@@ -165,7 +166,11 @@ export class LoadClient {
 
   #sendRequest(path: string, body: Uint8Array, timeoutMs: number): Promise<{ status: number; text: string }> {
     return new Promise((resolve, reject) => {
-      const headers = { "content-type": "application/octet-stream", "content-length": body.length };
+      const headers = {
+        "content-type": "application/octet-stream",
+        "content-length": body.length,
+        ...getOwnerHeaders(this.#url),
+      };
       const sent = request(`${this.#url}${path}`, { method: "POST", agent: this.#agent, headers }, (response) => {
         const chunks: Buffer[] = [];
         response.on("data", (chunk: Buffer) => chunks.push(chunk));

@@ -41,6 +41,7 @@ import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import { EXIT, type ExitStatus, unwrapDirectoryResult } from "../error.ts";
 import type { Flags } from "../run/commands.ts";
 import { printActivity } from "../run/devActivity.ts";
+import { formatExplorerLink } from "../operate/explorerLink.ts";
 import { printReadyMessage } from "../run/readyMessage.ts";
 import { findPackageJson } from "../setup/packageJson.ts";
 import { buildCorsEnvironment } from "../setup/project.ts";
@@ -177,6 +178,7 @@ async function runUntilEdit(round: Round, onReady: (url: string) => void): Promi
     if (signal.aborted) return;
     if (!isUpgraded) print("the copy runs the code that is in force on the real chain");
     const activities = await watchNodeActivity(url, node.logFile, signal, false);
+    print(`explorer ${formatExplorerLink(url)}`);
     printReadyMessage(url);
     onReady(url);
     void printActivity(undefined, activities);
@@ -187,9 +189,10 @@ async function runUntilEdit(round: Round, onReady: (url: string) => void): Promi
   }
 }
 
-/** Leaves out the settings of the environment, which could give the node peers. */
+/** Leaves out the settings of the environment, which could give the node peers, except those that a web page needs. */
 function buildCopyEnvironment(): NodeJS.ProcessEnv {
-  const isKept = (name: string): boolean => !name.startsWith("CAIRN_") || name === toEnvironmentName("http.origins");
+  const forPages = ["http.origins", "http.tokens"].map(toEnvironmentName);
+  const isKept = (name: string): boolean => !name.startsWith("CAIRN_") || forPages.includes(name);
   return Object.fromEntries(Object.entries(buildCorsEnvironment()).filter(([name]) => isKept(name)));
 }
 

@@ -1,4 +1,4 @@
-/** Declares the commands that monitor and steer a node: `status`, `wait`, `doctor`, `peers`, `routes` and `blocks`. */
+/** Declares the commands that monitor and steer a node: `status`, `explorer`, `wait`, `doctor`, `peers`, `routes` and `blocks`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import { formatExamples, withClientFlags, withSettingFlags, type InferFlags } from "../flags.ts";
 
@@ -20,6 +20,14 @@ export function addCommands(program: Command) {
         "cairn status --all --url http://10.0.0.1:26601 --url http://10.0.0.2:26611",
       ),
     );
+  const explorer = withClientFlags(program.command("explorer"))
+    .description("print a link that opens a node's explorer in a browser, signed in")
+    .addHelpText(
+      "after",
+      "\nFor a node that you run on this machine, the link allows reading until the node stops. For another node, it\n" +
+        "contains your token.",
+    )
+    .addHelpText(...formatExamples("cairn explorer", "cairn explorer --url http://127.0.0.1:26611"));
   const wait = withClientFlags(program.command("wait"))
     .description("wait until a node answers, is synced, or votes; exit status 1 on timeout")
     .addOption(
@@ -64,7 +72,7 @@ export function addCommands(program: Command) {
     .argument("<dir>", "a node's directory")
     .option("--json", "print JSON")
     .addHelpText("after", DOCTOR_HELP);
-  return { status, wait, peers, peersOff, peersOn, routes, blocksReject, blocksAccept, rejected, doctor };
+  return { status, explorer, wait, peers, peersOff, peersOn, routes, blocksReject, blocksAccept, rejected, doctor };
 }
 
 const DOCTOR_HELP = `

@@ -130,7 +130,7 @@ export function addCommands(program: Command) {
 
 const PROPOSE_HELP = `
 The genesis defines how many producers must approve. The proposal is sent to all nodes, and takes effect with the last
-approval. Without --url or CAIRN_URL, the command asks the node of the first directory, with the token in its settings.
+approval. Without --url or CAIRN_URL, the command asks the node of the first directory.
 The command refuses a change that would leave no quorum. A change begins when its new producers have caught up and can
 vote; with --force, as soon as the new set has a quorum.
 Exit status: 0 the change is in force, or the proposal waits for approvals; 1 the change was not made or is not done yet.

@@ -2,8 +2,7 @@
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import { findToken, isSameNode } from "../../client/request/nodePool.ts";
 import { type Config, loadConfig } from "../../directory/config.ts";
-import { RIGHTS } from "../../api/route.ts";
-import { LOOPBACK } from "../../directory/settings.ts";
+import { findOwnToken } from "../../directory/tokens.ts";
 import { readDirectoryGenesis } from "../../governance/signer.ts";
 import { findLockHolder } from "../../storage/lock.ts";
 import { type ClientFlags, createCliClient, resolveTokens, resolveUrls } from "../client.ts";
@@ -15,38 +14,28 @@ const REQUEST_TIMEOUT_MS = 2_500;
 interface OwnNode {
   readonly dir: string;
   readonly url: string;
-  /** The most privileged API token in the directory's settings. */
+  /** The node's local token; undefined while the node is stopped. */
   readonly token: string | undefined;
 }
 
 /** Reads a node's URL and API token from its directory; undefined if the settings cannot be read. */
 function findLocalNode(dir: string): OwnNode | undefined {
-  const http = readHttpSettings(dir);
-  if (http === undefined) return undefined;
+  const loaded = loadConfig(dir);
+  if (!loaded.ok) return undefined;
+  const { http } = loaded.value.config;
   const holder = findLockHolder(dir);
   const { host, port } = holder?.http ?? http;
   const isWildcard = /^(?:0\.0\.0\.0|::)$/.test(host);
-  const name = isWildcard ? "localhost" : host.includes(":") ? `[${host}]` : host;
-  const [strongest] = http.tokens.toSorted((one, other) => RIGHTS.indexOf(other.right) - RIGHTS.indexOf(one.right));
-  // While the node is stopped, another local node may be listening on its port, so the token is not sent.
-  const isStopped = holder === undefined && (isWildcard || LOOPBACK.test(host));
-  const token = isStopped ? undefined : (http.token ?? strongest?.secret);
-  return { dir, url: `${http.tls ? "https" : "http"}://${name}:${port}`, token };
-}
-
-function readHttpSettings(dir: string): Config["http"] | undefined {
-  const loaded = loadConfig(dir);
-  if (loaded.ok) return loaded.value.config.http;
-  // Retry with a placeholder token: the settings may be valid only with a token that the node gets from its
-  // environment.
-  const completed = loadConfig(dir, { environment: { CAIRN_HTTP_TOKEN: "unknown" } });
-  return completed.ok ? { ...completed.value.config.http, token: undefined } : undefined;
+  // Another user can listen at the other address of `localhost`, so only a certificate makes that name safe.
+  const loopback = http.tls ? "localhost" : "127.0.0.1";
+  const name = isWildcard ? loopback : host.includes(":") ? `[${host}]` : host;
+  return { dir, url: `${http.tls ? "https" : "http"}://${name}:${port}`, token: holder && findOwnToken(http) };
 }
 
 /** Returns the P2P proxy of the first directory that has a proxy configured. */
 export function findP2pProxy(dirs: readonly string[]): Config["p2p"]["proxy"] {
   const { CAIRN_P2P_PROXY, CAIRN_P2P_NO_PROXY } = process.env;
-  const environment = { CAIRN_HTTP_TOKEN: "unknown", CAIRN_P2P_PROXY, CAIRN_P2P_NO_PROXY };
+  const environment = { CAIRN_P2P_PROXY, CAIRN_P2P_NO_PROXY };
   return dirs
     .map((dir) => loadConfig(dir, { environment }))
     .flatMap((loaded) => (loaded.ok && loaded.value.config.p2p.proxy) || [])[0];

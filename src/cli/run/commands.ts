@@ -65,6 +65,7 @@ export function addCommands(program: Command) {
     )
     .argument("<dir>", "a node's directory")
     .addOption(new Option("--with-parent", "stop when the parent process exits").hideHelp())
+    .addOption(new Option("--dev-http", "for cairn dev and devnet: need no token on loopback").hideHelp())
     .addOption(new Option("--dev-clock", "for cairn dev: let cairn clock move the clock").hideHelp())
     .addOption(
       new Option("--engine-results", "for cairn dev: give source files the results of isolated code").hideHelp(),

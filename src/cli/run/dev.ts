@@ -284,7 +284,9 @@ class DevNode {
       env,
       onLine: (line) => print(toPrintable(line)),
       nodeFlags: [...GC_FLAGS, ...buildDebuggerFlags(flags)],
-      command: flags.trusted ? ["start", dir, "--with-parent", "--dev-clock"] : makeChildCommand("--serve", flags),
+      command: flags.trusted
+        ? ["start", dir, "--with-parent", "--dev-clock", "--dev-http"]
+        : makeChildCommand("--serve", flags),
     });
     child.channel.send(code, () => undefined);
     this.#running = { child, env, edits: 0 };

@@ -96,7 +96,7 @@ async function serveWithReloads(dir: string, flags: Flags["dev"]): Promise<ExitS
   while (process.connected) {
     let isEdited = false;
     const edited = awaitLoadableCode(flags).then(() => ((isEdited = true), "edit"));
-    await runNode(dir, { devClock: true, engineResults: true }, operator, edited, locatePartner(flags));
+    await runNode(dir, { devClock: true, devHttp: true, engineResults: true }, operator, edited, locatePartner(flags));
     if (!isEdited) break;
     try {
       sendReplayResult({ isEmpty: await createOrReplayChain(dir, flags) });

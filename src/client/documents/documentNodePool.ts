@@ -176,11 +176,10 @@ export class DocumentNodePool {
     throwIfAborted(signal);
     const headers = {
       "cairn-account": access as string,
-      ...(entry.token !== undefined && { authorization: `Bearer ${entry.token}` }),
       ...(body !== undefined && { "content-type": isText(body) ? "application/json" : "application/octet-stream" }),
     };
     const post = body !== undefined && { method: "POST", body: body as NonNullable<RequestInit["body"]> };
-    const sent = platform.fetch(`${entry.url}/v1/documents${path}`, {
+    const sent = entry.fetch(`/v1/documents${path}`, {
       ...post,
       headers,
       redirect: REDIRECT,

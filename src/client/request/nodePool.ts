@@ -1,6 +1,7 @@
 /** The client's pool of nodes, which selects the node for each request. */
 import { CircuitBreaker } from "./circuitBreaker.ts";
 import { createArgumentError } from "../errors.ts";
+import { LocalToken, type RequestTarget } from "./localToken.ts";
 import type { Platform } from "./platform.ts";
 
 /** Polling interval while a node's circuit breaker is half-open. */
@@ -9,9 +10,12 @@ const HALF_OPEN_POLL_MS = 50;
 /** One bearer token for all nodes, or the token of each node by its URL. */
 export type Tokens = string | Readonly<Record<string, string | undefined>>;
 
+export type PlainRequestInit = Omit<RequestInit, "headers"> & { readonly headers: Readonly<Record<string, string>> };
+
 export class PooledNode {
   /** URL without a slash at its end. */
   readonly url: string;
+  /** The token that the program has given for this node. */
   readonly token: string | undefined;
   readonly breaker: CircuitBreaker;
   /** Earliest time for the next request, from the node's `retry-after` header. */
@@ -22,6 +26,7 @@ export class PooledNode {
    */
   noBetterBefore = 0;
   readonly #platform: Platform;
+  readonly #localToken: LocalToken | undefined;
 
   constructor(url: string, token: string | undefined, platform: Platform) {
     if (token !== undefined && !isValidToken(token))
@@ -30,6 +35,36 @@ export class PooledNode {
     this.token = token?.trim() || undefined;
     this.breaker = new CircuitBreaker(platform);
     this.#platform = platform;
+    this.#localToken = this.token === undefined ? new LocalToken(url) : undefined;
+  }
+
+  /** Returns the URL and the token for a request now: the given token, or else the node's local one. */
+  findTarget(): RequestTarget {
+    return this.#localToken?.find() ?? { url: this.url, token: this.token };
+  }
+
+  /** Sends a request with the node's token, and again if the node has refused it because it has just started anew. */
+  async authorize<Answer>(
+    path: string,
+    init: PlainRequestInit,
+    send: (url: string, init: PlainRequestInit) => Promise<Answer>,
+    statusOf: (answer: Answer) => number | undefined,
+  ): Promise<Answer> {
+    const sendTo = ({ url, token, ...route }: RequestTarget): Promise<Answer> => {
+      const headers = token === undefined ? init.headers : { ...init.headers, authorization: `Bearer ${token}` };
+      return send(url + path, { ...init, ...route, headers } as PlainRequestInit);
+    };
+    const target = this.findTarget();
+    const answer = await sendTo(target);
+    if (statusOf(answer) !== 401) return answer;
+    const renewed = this.findTarget();
+    return renewed.token === target.token ? answer : sendTo(renewed);
+  }
+
+  /** Like the platform's `fetch`, with the node's token. */
+  fetch(path: string, init: PlainRequestInit): Promise<Response> {
+    const send = (url: string, whole: RequestInit): Promise<Response> => this.#platform.fetch(url, whole);
+    return this.authorize(path, init, send, ({ status }) => status);
   }
 
   /** Time until the pause ends that a response has asked for; 0 if there is none. */

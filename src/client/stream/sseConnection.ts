@@ -11,7 +11,7 @@ import {
 import { parseRetryAfterMs } from "../../../base/httpSemantics.ts";
 import { RESPONSE_MAX_BYTES, ERROR_BYTES } from "../request/responseLimits.ts";
 import { formatShortMessage, findSystemErrorCode } from "../errors.ts";
-import type { PooledNode } from "../request/nodePool.ts";
+import type { PlainRequestInit, PooledNode } from "../request/nodePool.ts";
 import { SseParser, type ServerSentEvent } from "./sse.ts";
 import { TimeLimit, untilAborted } from "../request/timeLimit.ts";
 
@@ -65,7 +65,6 @@ export class SseConnection {
     caller: HttpCaller,
   ): Promise<SseConnection | NodeResponse | NoResponse> {
     const { platform } = caller;
-    const { token } = node;
     const ended = new AbortController();
     const abort = (): void => ended.abort();
     const close = (): void => {
@@ -77,17 +76,16 @@ export class SseConnection {
     try {
       const headers = {
         accept: "text/event-stream",
-        ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
         ...(lastEventId === undefined ? {} : { "last-event-id": lastEventId }),
         ...(body === undefined ? {} : { "content-type": "application/json" }),
       };
-      const init: RequestInit = {
+      const init: PlainRequestInit = {
         headers,
         redirect: REDIRECT,
         signal: ended.signal,
         ...(body !== undefined && { method: "POST", body }),
       };
-      const response = await limit.race(platform.fetch(`${node.url}${path}`, init));
+      const response = await limit.race(node.fetch(path, init));
       const isStream = response.headers.get("content-type")?.toLowerCase().startsWith("text/event-stream") ?? false;
       if (response.status === 200 && isStream && response.body !== null) {
         return new SseConnection(response.body, response, close, caller);

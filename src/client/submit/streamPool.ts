@@ -71,8 +71,7 @@ export class StreamPool {
     if (entry.stream !== undefined || entry.requests <= REQUESTS_BEFORE_STREAM || now < entry.notBefore)
       return undefined;
     const target = {
-      url: node.url,
-      token: node.token,
+      ...node.findTarget(),
       wait,
       waitMs,
       answerMs: RESPONSE_TIMEOUT_MS,

@@ -1,14 +1,11 @@
 /** Describes who can access a node's peer port and HTTP port, according to its settings and its chain. */
-import { type Config, hasToken } from "../../directory/config.ts";
-import { LOOPBACK } from "../../directory/settings.ts";
+import type { Config } from "../../directory/config.ts";
 
 export interface AccessFacts {
   /** True if only admitted nodes may connect as peers. */
   readonly isPrivate: boolean;
-  /** The HTTP requests that require an access token. */
+  /** What the operator protects with tokens; "nothing" if the settings have no token. */
   readonly tokenFor: "nothing" | "writing" | "everything";
-  /** True if other machines can reach HTTP. */
-  readonly isHttpPublic: boolean;
   /**
    * Describes how `followers.json` differs from the follower admissions that this node's key has signed; undefined if
    * they match.
@@ -17,6 +14,6 @@ export interface AccessFacts {
 }
 
 export function computePortExposure({ http }: Config, isPrivate: boolean): AccessFacts {
-  const tokenFor = !hasToken(http) ? "nothing" : http.readWithoutToken ? "writing" : "everything";
-  return { isPrivate, tokenFor, isHttpPublic: !LOOPBACK.test(http.host) };
+  const hasTokens = http.token !== undefined || http.tokens.length > 0 || http.tokensFile !== undefined;
+  return { isPrivate, tokenFor: !hasTokens ? "nothing" : http.readWithoutToken ? "writing" : "everything" };
 }

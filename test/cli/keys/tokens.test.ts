@@ -1,5 +1,5 @@
 /** Which node gets which token. The nodes are replaced by a `fetch` that notes each request. */
-import { cpSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { CairnClient } from "../../../src/client/index.ts";
@@ -14,6 +14,7 @@ import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 
 const root = scratchDirectory();
 const [A, B, OWN] = ["http://127.0.0.1:7001", "http://127.0.0.1:7002", "http://127.0.0.1:7003"];
+const FAR = "http://127.0.0.2:7001";
 const cairn = (line: string, environment = {}) => answerOf(line.split(" "), root, environment);
 const configure = (lines: string) => writeFileSync(join(root, "node/config.toml"), `[http]\n${lines}\n`);
 const realFetch = fetch;
@@ -78,7 +79,7 @@ test.each([
 });
 
 test.each([
-  ["One token goes to all nodes, also if it has a comma", "", "x,y", [`${A} x,y`, `${B} x,y`]],
+  ["One token goes to all nodes of one host, also if it has a comma", "", "x,y", [`${A} x,y`, `${B} x,y`]],
   ["An empty token stands for none", " --token= --token b", "x", [`${A} -`, `${B} b`]],
   ["A token that is written with a URL goes only there", "", `${OWN}=c,${B}=b==`, [`${A} -`, `${B} b==`]],
   ["Nothing is sent if there are more tokens than URLs", " --token a --token b --token c", "", []],
@@ -86,6 +87,59 @@ test.each([
   await cairn(`status${flags}`, { CAIRN_URL: `${A},${B}`, CAIRN_TOKEN });
   expect(sent()).toEqual(expected);
 });
+
+test.each([
+  `kv list --url ${B} --url ${FAR}`,
+  `kv get a --verify --genesis node/genesis.json --url ${B},${FAR}`,
+  `status --all --url ${B},${FAR}`,
+  `explorer --url ${B},${FAR}`,
+  `producers propose node --upgrade --url ${B},${FAR}`,
+  `audit ${B} ${FAR} --once --genesis node/genesis.json`,
+])("cairn %s sends one token to no second host", async (line) => {
+  const refused = await cairn(`${line} --token mine`);
+  expect([refused.status, sent()]).toEqual([2, []]);
+  expect(refused.err).toContain(`write each token with its node, as in ${B}=TOKEN`);
+  await cairn(line, { CAIRN_TOKEN: "mine" });
+  await cairn(line, { CAIRN_TOKEN: "mine", CAIRN_URL: B });
+  await cairn(`${line} --token ${B}=mine`);
+  expect(sent()).toContain(`${B} mine`);
+  expect(sent()).not.toContain(`${FAR} mine`);
+});
+
+test.each([`status --url ${FAR}`, `inspect ${FAR}`, `backup create ${FAR} copy`, `snapshot create ${FAR}`])(
+  "cairn %s does not get the token that the environment has for another host",
+  async (line) => {
+    await cairn(line, { CAIRN_URL: B, CAIRN_TOKEN: "mine" });
+    expect(sent()).toEqual([`${FAR} -`]);
+  },
+);
+
+test.each([
+  ["as an editor saves it", "\uFEFFb\r\n\r\n"],
+  ["in UTF-16", Buffer.from("\uFEFFb\r\n", "utf16le")],
+  ["with a line for each node", `${FAR}=far\n${B}=b\n`],
+])("Commands take a token from a file %s", async (_, content) => {
+  writeFileSync(join(root, "token"), content);
+  for (const line of [`status --url ${B}`, `inspect ${B}`, `inspect ${B} blocks`, `peers on 12345678 --url ${B}`])
+    for (const [flags, environment] of [
+      [" --token-file token", {}],
+      ["", { CAIRN_TOKEN_FILE: "token" }],
+    ] as const) {
+      requests.clear();
+      await cairn(line + flags, environment);
+      expect(sent(), line + flags).toEqual([`${B} b`]);
+    }
+});
+
+test.each(["", "shop write hidden\n", "hidden\nhidden2\n"])(
+  "A token file with %j is refused, and neither sent nor shown",
+  async (content) => {
+    writeFileSync(join(root, "token"), content);
+    const { status, err } = await cairn(`status --url ${B} --token-file token`);
+    expect([status, sent(), err.includes("hidden")]).toEqual([2, [], false]);
+    expect(err).toContain("must hold only a token's secret");
+  },
+);
 
 test.each(["propose node --upgrade", "approve 12345678 node", "withdraw 12345678 node"])(
   "producers %s asks only the directory's address, and keeps the token of a stopped node",
@@ -106,7 +160,7 @@ test("The directory's node and the node of CAIRN_URL do not get each other's tok
 test("A node that has its token from the environment is found by its directory", async () => {
   configure('listen = "0.0.0.0:7003"');
   await cairn("producers approve 12345678 node", { CAIRN_TOKEN: "mine" });
-  expect(sent()).toEqual(["http://localhost:7003 mine"]);
+  expect(sent()).toEqual([`${OWN} mine`]);
 });
 
 test("A token goes to the address at which its node was started, and follows no redirect", async () => {
@@ -123,7 +177,9 @@ test("A token goes to the address at which its node was started, and follows no 
     return String(url).endsWith("/v1/snapshot") ? Promise.resolve(Response.redirect(B)) : realFetch(url, init);
   });
   await cairn("producers approve 12345678 node");
-  expect(sent()).toEqual([`${http.url} own`]);
+  const local = readFileSync(join(root, "node/local.token"), "utf8").trim();
+  expect(sent()).toEqual([`${http.url} ${local}`]);
+  requests.clear();
   await cairn(`snapshot create ${http.url} --token own`);
   expect(sent()).toEqual([`${http.url} own`, `${B} -`].sort());
 });

@@ -19,6 +19,7 @@ import { readNodeKeyFromDirectory } from "../../../src/governance/signer.ts";
 import { SILENT, startHttp, startNode } from "../../../src/index.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const root = scratchDirectory();
 const NAMES = ["north", "south", "west"];
@@ -114,7 +115,7 @@ async function signAsOfficer(): Promise<void> {
 async function refuseFalseServer(): Promise<void> {
   const thief = (await json("keys generate thief.key")).key;
   const forward = async (request, response) => {
-    const answer = await fetch(nodes.west.url + request.url);
+    const answer = await fetchAsOwner(nodes.west.url + request.url);
     const text = await answer.text();
     response.writeHead(answer.status, { "content-type": "application/json" });
     response.end(request.url === "/v1/producers" ? text.replace(genesis().producers[2].governanceKey, thief) : text);

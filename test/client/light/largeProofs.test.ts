@@ -9,6 +9,7 @@ import { LIST_BYTES } from "../../../src/directory/httpLimits.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const MIB = 1024 * 1024;
 const FILES = application("files", { pages: collection<string>(), books: collection<string>() }).operation(
@@ -51,7 +52,7 @@ it(
 
 it("A saved answer with a full page can be checked", { tags: ["release"] }, async () => {
   const file = join(root, "page.json");
-  writeFileSync(file, await (await fetch(`${node.url}/v1/collections/pages?proof=true`)).text());
+  writeFileSync(file, await (await fetchAsOwner(`${node.url}/v1/collections/pages?proof=true`)).text());
   const { status, err } = await answerOf(["tx", "verify", file, "--genesis", node.genesisFile], root);
   expect(status, err).toBe(0);
 });

@@ -14,6 +14,7 @@ import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 import { withoutPauses } from "../virtual.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const KEYS = ["a", "ann", "anna", "bob", "eve"];
 const COLLECTIONS = ["debts", "gifts"] as const;
@@ -39,7 +40,7 @@ function answerTo(url: string, time = "now"): Promise<Answer> {
   if (!answers.has(name))
     answers.set(
       name,
-      fetch(url).then(async (answer) => ({ status: answer.status, text: await answer.text() })),
+      fetchAsOwner(url).then(async (answer) => ({ status: answer.status, text: await answer.text() })),
     );
   return answers.get(name) as Promise<Answer>;
 }

@@ -17,6 +17,7 @@ import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 import { usePythonVerifier, type Verdict } from "./pythonVerifier.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const runPython = usePythonVerifier();
 
@@ -62,7 +63,8 @@ beforeAll(async () => {
   await kv.client.submit({ put: { key: "later", value: "" } });
   await set([["zoe", 4]]);
 
-  const curl = async (node: SoleNode, path: string) => [node, await (await fetch(node.url + path)).text()] as const;
+  const curl = async (node: SoleNode, path: string) =>
+    [node, await (await fetchAsOwner(node.url + path)).text()] as const;
   const light = async (node: SoleNode, ask: (client: LightClient) => Promise<unknown>) =>
     [node, JSON.stringify(await ask(await LightClient.open(node.genesis, [node.url])))] as const;
   const printed = async (...args: readonly string[]) => [kv, (await cairn(...args, "--url", kv.url)).out] as const;
@@ -263,7 +265,9 @@ describe("`cairn kv get`", () => {
 
 describe("The node's page", () => {
   it("The explorer verifies a transaction only if what it shows matches the proof", async () => {
-    const shown = (await (await fetch(`${kv.url}/v1/transactions/${ids.put}`)).json()) as { readonly id: string };
+    const shown = (await (await fetchAsOwner(`${kv.url}/v1/transactions/${ids.put}`)).json()) as {
+      readonly id: string;
+    };
     const holds = async (other: object) =>
       (await verifyTransaction(kv.url, { ...shown, ...other }, "", vi.fn<() => void>())).holds;
     expect(await holds({})).toBe(true);

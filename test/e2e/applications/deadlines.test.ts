@@ -12,6 +12,7 @@ import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { blocksOf, readGuide } from "../guides/page.ts";
 import { start } from "./builtNode.ts";
 import { copyKeyInto } from "../../fixtures/nodeDirectories.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const BASE_PORT = await reservePorts();
 const root = scratchDirectory();
@@ -89,7 +90,7 @@ test("Nodes from a snapshot and from a backup know the calls that wait, and exec
       `${kind} restore sole.${kind} ${kind} --genesis sole/node0/genesis.json --application sole.cairn ${addresses}`,
     );
     const copy = await start(join(root, kind));
-    expect(await (await fetch(`${copy.url}/v1/collections/open`)).text(), kind).toContain("desk");
+    expect(await (await fetchAsOwner(`${copy.url}/v1/collections/open`)).text(), kind).toContain("desk");
     copies.push({ ...copy, from: copy.api.status().irreversible.height + 1 });
   }
 

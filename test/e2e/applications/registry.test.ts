@@ -9,6 +9,7 @@ import { afterAll, expect, test } from "vitest";
 import { checkSaved } from "../../../src/client/light/index.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const BASE_PORT = await reservePorts();
 const NODE_URL = `http://127.0.0.1:${BASE_PORT + 1}`;
@@ -27,7 +28,7 @@ const run = (program: string, ...args: readonly string[]): Promise<string> =>
   runProgram(program, args, { cwd: project, env: { CAIRN_URL: NODE_URL }, withinMs: 120_000 });
 const cairn = (...args: readonly string[]): Promise<string> => run(process.execPath, CAIRN, ...args);
 const read = (file: string): string => readFileSync(join(project, file), "utf8");
-const get = async (path: string) => JSON.parse(await (await fetch(`${NODE_URL}${path}`)).text());
+const get = async (path: string) => JSON.parse(await (await fetchAsOwner(`${NODE_URL}${path}`)).text());
 
 /** Lines with a mistake, each with what the compiler says of it. */
 const MISTAKES = [
@@ -74,7 +75,9 @@ test("A node refuses strangers, and tools name an account, also by a key that it
     headers: { "content-type": "application/json" },
     body: '{"suspend":{"id":"a","suspended":true}}',
   };
-  expect(await (await fetch(`${NODE_URL}/v1/transactions`, unsigned)).text()).toMatch(/NOT_ADMITTED.*NOT_SIGNED/);
+  expect(await (await fetchAsOwner(`${NODE_URL}/v1/transactions`, unsigned)).text()).toMatch(
+    /NOT_ADMITTED.*NOT_SIGNED/,
+  );
 
   const [issued] = (await get("/v1/transactions?limit=1")).transactions;
   expect(issued.authorName).toBe("west/office");

@@ -15,6 +15,7 @@ import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { copyTradeProject } from "../../fixtures/tradeProject.ts";
 import { blocksOf, hasLine, readGuide } from "../guides/page.ts";
 import { start } from "./builtNode.ts";
+import { getOwnerHeaders } from "../../../tools/network/fetchAsOwner.ts";
 
 const REPOSITORY = join(CAIRN, "..", "..");
 const ORGANISATIONS = ["seller", "buyer", "rival", "bank"];
@@ -103,7 +104,7 @@ async function openedInBrowser(page: Page, url: string, price: Sealed): Promise<
   await page.goto(`${url}/`);
   return page.evaluate(`(async ([price, identity]) => {
     const { seal, unseal } = await import("/sealed.js");
-    const { result: keys } = await (await fetch("/v1/query/listOrganisations")).json();
+    const { result: keys } = await (await fetch("/v1/query/listOrganisations", { headers: ${JSON.stringify(getOwnerHeaders(url))} })).json();
     const own = await seal(keys, "from the page", { by: "seller", about: "a test", to: ["buyer"] });
     return [(await unseal(price, identity)).value, (await unseal(own, identity)).value];
   })(${JSON.stringify([price, read("buyer.agekey")])})`);

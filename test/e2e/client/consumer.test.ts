@@ -13,6 +13,7 @@ import { CAIRN, NetworkProcesses, NodeProcess, poll, runProgram } from "../../..
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { TEST_SEED as seed } from "../../fixtures/seed.ts";
 import { copyKeyInto } from "../../fixtures/nodeDirectories.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const numbers = await fc.sample(fc.noBias(fc.nat(1_000_000)), { numRuns: 10_000, seed });
 let drawn = 0;
@@ -149,7 +150,7 @@ test(`A consumer misses only what errors name, and repeats nothing (seed ${seed}
     }),
     async () => {
       const toPeer = (what: string) =>
-        fetch(`${follower.url}/v1/peers/${producer.node.key}/${what}`, { method: "POST" });
+        fetchAsOwner(`${follower.url}/v1/peers/${producer.node.key}/${what}`, { method: "POST" });
       await toPeer("off");
       await work();
       await consumer.catchUp();

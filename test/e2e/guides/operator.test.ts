@@ -7,6 +7,7 @@ import { reservePorts } from "../../fixtures/resources.ts";
 import { story } from "../../fixtures/story.ts";
 import { Guide } from "./guide.ts";
 import { Terminal } from "./terminal.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const terminal = new Terminal({ basePort: await reservePorts() });
 // One node is cheaper here, and test/installed/readme.test.ts starts the whole devnet.
@@ -28,9 +29,9 @@ const producers = new Guide("producers", terminal)
 
 const PRODUCER_PORTS = [26601, 26611, 26621];
 const urlOf = (port: number): string => terminal.withOwnPorts(`http://127.0.0.1:${port}`);
-const statusOf = async (port: number) => (await (await fetch(`${urlOf(port)}/v1/status`)).json()) as NodeStatus;
+const statusOf = async (port: number) => (await (await fetchAsOwner(`${urlOf(port)}/v1/status`)).json()) as NodeStatus;
 const valueAt = async (port: number, key: string) =>
-  (await fetch(`${urlOf(port)}/v1/kv/${encodeURIComponent(key)}`)).text();
+  (await fetchAsOwner(`${urlOf(port)}/v1/kv/${encodeURIComponent(key)}`)).text();
 
 /** Waits until the nodes have the newest block, and hear each other. A reader is never faster than that. */
 async function settled(ports: readonly number[]): Promise<void> {

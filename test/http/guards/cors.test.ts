@@ -15,7 +15,7 @@ const PUT = JSON.stringify({ put: { key: "a", value: "b" } });
 
 function nodeWith(access: Partial<AccessSettings> = {}) {
   const node = Object.assign(new FakeNode(), { ask: (_: string, value: unknown) => ({ ok: true, value }) });
-  return makeHttpApp(node, { token: undefined, origins: [PAGE, LOCAL_PAGE], ...access, log: SILENT });
+  return makeHttpApp(node, { isOpen: true, origins: [PAGE, LOCAL_PAGE], ...access, log: SILENT });
 }
 const post = (url: string, headers: object, payload = PUT) =>
   ({ method: "POST", url, headers: { ...JSON_HEADERS, ...headers }, payload }) as const;
@@ -51,7 +51,7 @@ test("A listed page writes, and reads answers, errors and their headers; caches 
   expect((await open.inject("/v1/blocks/0")).headers["vary"]).toBe("accept, origin");
 });
 
-test("A listed page needs the same tokens and host names as a program, except for its preflight", async () => {
+test("A listed page needs the same tokens as a program, except for its preflight", async () => {
   const app = await nodeWith({ tokens: [{ name: "page", right: "read", secret: "r" }], readWithoutToken: false });
   const asked = await app.inject(preflight("/v1/transactions/batch?wait=irreversible"));
   expect([asked.statusCode, asked.headers[ALLOWED]]).toEqual([204, PAGE]);
@@ -61,7 +61,7 @@ test("A listed page needs the same tokens and host names as a program, except fo
     [post("/v1/query/any", { origin: PAGE }), 401],
     [post("/v1/query/any", reader), 200],
     [post("/v1/transactions", reader), 403],
-    [{ url: "/v1/status", headers: { origin: PAGE, host: "app.example.org" } }, 421],
+    [{ url: "/v1/status", headers: { origin: PAGE, host: "app.example.org" } }, 401],
   ] as const) {
     const { statusCode, headers } = await app.inject(request);
     expect([statusCode, headers[ALLOWED]]).toEqual([status, PAGE]);
@@ -69,7 +69,7 @@ test("A listed page needs the same tokens and host names as a program, except fo
 });
 
 test.each([undefined, "secret"])("A listed page gets no route of operators or producers (token: %s)", async (token) => {
-  const app = await nodeWith({ token });
+  const app = await nodeWith({ token, readWithoutToken: true });
   const { paths } = (await app.inject("/openapi.json")).json<{ paths: Record<string, object> }>();
   const urls = Object.keys(paths).filter((path) => "post" in paths[path]! && !path.startsWith("/v1/transactions"));
   expect(urls).toContain("/v1/lead/pass");
@@ -82,7 +82,7 @@ test.each([undefined, "secret"])("A listed page gets no route of operators or pr
 });
 
 test("The stream of a page ends when its origin is removed", async () => {
-  const settings = { token: undefined, origins: [PAGE] };
+  const settings = { isOpen: true, origins: [PAGE] };
   const server = await startHttp(new FakeNode(), { ...settings, host: "127.0.0.1", port: 0, log: SILENT });
   try {
     const { headers, body } = await fetch(`${server.url}/v1/stream`, { headers: { origin: PAGE } });
@@ -111,7 +111,7 @@ test("A query by POST takes 1,000 ids as JSON, also while the mempool is full, a
     ask: (_: string, value: unknown) => ({ ok: true, value }),
     roomBytes: () => 0,
   });
-  const app = await makeHttpApp(node, { token: "secret", log: SILENT });
+  const app = await makeHttpApp(node, { readWithoutToken: true, log: SILENT });
   const ask = (body: string, headers = {}) => app.inject(post("/v1/query/any", headers, body));
   const ids = Array.from({ length: 1_000 }, (_, i) => String(i).padStart(64, "0"));
   expect((await ask(JSON.stringify(ids))).json()).toEqual({ result: ids, height: 0 });

@@ -39,7 +39,7 @@ test.each([
   const node = new FakeNode();
   const { promise, resolve } = Promise.withResolvers<void>();
   node.answer = (id) => promise.then(() => ({ status: "accepted", id }));
-  const app = await makeHttpApp(node, { log: SILENT, clientPercent: 1 });
+  const app = await makeHttpApp(node, { isOpen: true, log: SILENT, clientPercent: 1 });
   let refused = 0;
   for (let sent = 1; sent <= 45; sent++) {
     void app.inject(makeRequest(path, "a", bytes)).then(() => refused++);

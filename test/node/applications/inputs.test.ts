@@ -7,6 +7,7 @@ import { newSigner } from "../../../src/client/index.ts";
 import { encodeBatch } from "../../../src/client/submit/transactionEncoding.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const notes = () =>
   application("notes", {})
@@ -26,7 +27,7 @@ const BYTES = "application/octet-stream";
 
 async function post({ url }: SoleNode, path: string, type: string, body: string | Uint8Array): Promise<string> {
   const request = { method: "POST", headers: { "content-type": type }, body };
-  return (await fetch(`${url}/v1/transactions${path}?wait=irreversible`, request)).text();
+  return (await fetchAsOwner(`${url}/v1/transactions${path}?wait=irreversible`, request)).text();
 }
 
 /** Answers to a transaction: as JSON and as a line of JSON, and then signed, alone, in a batch and in a stream. */

@@ -9,11 +9,12 @@ import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 import { BILLS, euros, startPausedMigration } from "./pausedMigration.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 vi.setConfig({ testTimeout: 120_000 });
 const root = scratchDirectory();
 const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 60_000 });
-const get = async ({ url }: SoleNode, path: string) => JSON.parse(await (await fetch(url + path)).text());
+const get = async ({ url }: SoleNode, path: string) => JSON.parse(await (await fetchAsOwner(url + path)).text());
 const findProblem = ({ api }: SoleNode) => api.status().problems?.find(({ code }) => code.startsWith("MIGRAT"));
 
 async function checkExplorer({ url }: SoleNode): Promise<void> {

@@ -5,6 +5,7 @@ import { z } from "zod";
 import { application, collection } from "../../../src/application/index.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const OWNERS = ["ann", "anna", "ann\0x", "bob"];
 const ALL = Array.from({ length: 240 }, (_, key) => ({ key, value: { owner: OWNERS[key % 4]!, size: key % 3 } }));
@@ -19,7 +20,8 @@ const node = await startSoleNode(
 );
 afterAll(() => node.stop());
 
-const get = async (query: string) => JSON.parse(await (await fetch(`${node.url}/v1/collections${query}`)).text());
+const get = async (query: string) =>
+  JSON.parse(await (await fetchAsOwner(`${node.url}/v1/collections${query}`)).text());
 
 async function keysOf(query: string, limit: number): Promise<number[]> {
   const keys: number[] = [];

@@ -9,6 +9,7 @@ import { z } from "zod";
 import { application, collection, event, fail } from "../../../src/application/index.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const tickets = () =>
   application("tickets", { tickets: collection<string>(), opened: event<object>() })
@@ -39,7 +40,7 @@ async function signedFor({ client }: SoleNode, operations = '{"open": {"id": "z"
 
 async function post({ url }: SoleNode, body: object, path = "", type = "application/json"): Promise<string> {
   const request = { method: "POST", headers: { "content-type": type }, body: JSON.stringify(body) };
-  return (await fetch(`${url}/v1/transactions${path}?wait=irreversible`, request)).text();
+  return (await fetchAsOwner(`${url}/v1/transactions${path}?wait=irreversible`, request)).text();
 }
 
 it("The Python program of the manual submits, checks a proof, and resumes from its cursor", async () => {

@@ -34,6 +34,7 @@ import { forgeBlock } from "../../../tools/sim/byzantine/forgery.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { initOf, Recorder } from "../../net/link/nodes.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 /** The second member is the Byzantine one, because it leads the first view. */
 const MEMBERS = ["a", "b", "c", "d"] as const;
@@ -196,7 +197,7 @@ function countHeld(): number[] {
 
 async function readEverything(): Promise<void> {
   for (const path of ["metrics", "v1/network", "v1/followers", "v1/hour", "v1/forks/lost"])
-    expect.soft((await fetch(`${url}/${path}`)).status, path).toBe(200);
+    expect.soft((await fetchAsOwner(`${url}/${path}`)).status, path).toBe(200);
   for (const command of ["status", "peers", "routes", "producers"]) await cairn(`${command} --url ${url}`);
   expect.soft(await cairn(`status --all --url ${url}`, [0, 1])).toContain("DISK FREE");
   await cairn("followers a");

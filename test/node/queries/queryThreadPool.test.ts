@@ -10,6 +10,7 @@ import { StateReader } from "../../../src/storage/derived/stateDatabase.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const SOURCE = `
 import { application, collection, fail } from "cairn-ledger/application";
@@ -68,7 +69,7 @@ async function replaceNode(): Promise<void> {
 
 async function post(path: string, input: object): Promise<Record<string, unknown>> {
   const init = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(input) };
-  return (await fetch(`${node.url}/v1/${path}`, init)).json() as never;
+  return (await fetchAsOwner(`${node.url}/v1/${path}`, init)).json() as never;
 }
 const sell = () => post("transactions?wait=irreversible", { sell: {} });
 const soon = <T>(read: () => T) => expect.poll(read);
@@ -123,7 +124,9 @@ test("A query that was long is not tried in line again", async () => {
 
 test.each([{ loops: 2 }, { loops: 200_000 }])("The answer for %j is reused until its reads change", async (input) => {
   const countReused = async () =>
-    Number(/queries_total\{.*answer="reused".*\} (\d+)/.exec(await (await fetch(`${node.url}/metrics`)).text())![1]);
+    Number(
+      /queries_total\{.*answer="reused".*\} (\d+)/.exec(await (await fetchAsOwner(`${node.url}/metrics`)).text())![1],
+    );
   const { result } = await post("query/count", input);
   await post("transactions?wait=irreversible", { erase: { id: 50 } });
   const { height } = await post("transactions?wait=irreversible", { write: { id: 50 } });
@@ -190,7 +193,7 @@ test("A long live query holds back the other answers of its stream, and none of 
   const watch = async (...inputs: readonly object[]) => {
     const body = JSON.stringify({ queries: inputs.map((input) => ({ name: "count", input })) });
     const init = { method: "POST", headers: { "content-type": "application/json" }, body };
-    const response = await fetch(`${node.url}/v1/live`, init);
+    const response = await fetchAsOwner(`${node.url}/v1/live`, init);
     let text = "";
     void (async () => {
       for await (const chunk of response.body!) text += Buffer.from(chunk).toString();

@@ -11,6 +11,7 @@ import { type Chain, type ChainPlan, SIGNERS, STEP_MS } from "./chain.ts";
 import type { ActionFacts } from "./history.ts";
 import { type Code, packOrders } from "./orders.ts";
 import { RELAY_FAULTS } from "./relay.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 export interface Scene {
   readonly chain: Chain;
@@ -114,7 +115,7 @@ async function changeCode(scene: Scene, code: Code): Promise<ActionFacts> {
 }
 
 async function fetchCodeHash({ url }: NodeProcess): Promise<string> {
-  const { terms } = (await (await fetch(`${url}/v1/producers`)).json()) as { terms: { code: string } };
+  const { terms } = (await (await fetchAsOwner(`${url}/v1/producers`)).json()) as { terms: { code: string } };
   return terms.code;
 }
 
@@ -189,7 +190,7 @@ async function prune({ chain }: Scene): Promise<ActionFacts> {
       ? client.submit({ put: { key: "fill", value: "" } })
       : client.for("orders").submit.fill({ count: 0 });
   const isGone = async ({ url }: NodeProcess) =>
-    (await fetch(`${url}/v1/blocks/${height}`, { method: "HEAD" })).status === 410;
+    (await fetchAsOwner(`${url}/v1/blocks/${height}`, { method: "HEAD" })).status === 410;
   const isPruned = async () => {
     const count = (await first.fetchStatus()).irreversible.height < height + 540 ? 30 : 1;
     await Promise.allSettled(Array.from({ length: count }, write));

@@ -9,6 +9,7 @@ import { computeNodePorts } from "../../../src/directory/testnetDirectories.ts";
 import { NetworkProcesses, NodeProcess, poll, runProgram } from "../../../tools/network/processes.ts";
 import { type Code, packOrders } from "./orders.ts";
 import { Relay } from "./relay.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 export interface ChainPlan {
   readonly application: "orders" | "kv";
@@ -177,7 +178,7 @@ export class Chain extends NetworkProcesses {
   async awaitReady(nodes = this.nodes): Promise<void> {
     const read = this.plan.application === "kv" ? "kv/none?" : `query/has?input=${encodeURI('{"order":"none"}')}&`;
     const answers = (url: string) =>
-      fetch(url, { signal: AbortSignal.timeout(STEP_MS) }).then(
+      fetchAsOwner(url, { signal: AbortSignal.timeout(STEP_MS) }).then(
         async (answer) => (await answer.text(), answer.status < 500),
         () => false,
       );

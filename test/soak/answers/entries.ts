@@ -9,6 +9,7 @@ import type { Batch } from "./batch.ts";
 import type { Chain } from "./chain.ts";
 import { postToGateway } from "./gateway.ts";
 import type { Answer, Call } from "./history.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 export interface OwnFields {
   readonly nonce: string;
@@ -205,7 +206,7 @@ async function post({ chain, urls: [url], operation, input, call }: Request): Pr
       body: JSON.stringify(body),
       headers: { "content-type": "application/json", ...headers },
     };
-    const answer = await fetch(`${url}/v1/${path}`, { signal, ...(body !== undefined && how) });
+    const answer = await fetchAsOwner(`${url}/v1/${path}`, { signal, ...(body !== undefined && how) });
     return { status: answer.status, headers: answer.headers, json: JSON.parse(await answer.text()) };
   };
   const sign = ({ headers }: { readonly headers: Headers }) => {

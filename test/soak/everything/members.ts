@@ -14,6 +14,7 @@ import { CAIRN, type NodeProcess, poll, runProgram } from "../../../tools/networ
 import { createDocumentClient } from "./documentClient.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { writeSource } from "./versions.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 /** Each wait ends after this time, which is long enough for a busy machine. */
 const timeoutMs = 900_000;
@@ -90,7 +91,7 @@ export class Members {
     // The third member's node may be down, so its officer approves at the second one.
     for (const member of [second, third]) await this.#run("producers", "approve", id, second.node.dir, ...sign(member));
     await waitUntil("the end of the migration", async () => {
-      const isSwitched = "result" in (await (await fetch(`${first.url}/v1/query/hasUpgrade${turn + 1}`)).json());
+      const isSwitched = "result" in (await (await fetchAsOwner(`${first.url}/v1/query/hasUpgrade${turn + 1}`)).json());
       const { migration } = await first.fetchStatus();
       assert.ok(!migration?.failure, JSON.stringify(migration));
       return isSwitched && migration === undefined;

@@ -9,6 +9,7 @@ import { LightClient } from "../../../src/client/light/index.ts";
 import { signOperations } from "../../../tools/bench/project.ts";
 import { fetchDefaultLifetimeMs, readAdminKey } from "../../../tools/consortium/consortium.ts";
 import type { NodeProcess } from "../../../tools/network/processes.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 export const TIMEOUT_MS = 300_000;
 const WRITE_EVERY_MS = 500;
@@ -117,7 +118,7 @@ function isRefusal({ status, body }, expiresAt: number): boolean {
 /** Returns undefined if the node is down, or dies before the end of its answer. */
 export async function request(url: string) {
   try {
-    const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const response = await fetchAsOwner(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     return { status: response.status, body: await response.json() };
   } catch {
     return undefined;

@@ -5,6 +5,7 @@ import { readCpuSeconds, readResidentMegabytes } from "../../../tools/network/re
 import type { SoakOptions, SoakReport } from "../underLoad.ts";
 import type { Write } from "./issuers.ts";
 import { listMemoryFaults } from "../memoryCheck.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const SAMPLE_EVERY_MS = 500;
 const PRINT_EVERY_MS = 10_000;
@@ -133,7 +134,7 @@ export class Timeline {
   async #readPhase(): Promise<void> {
     const [node] = this.#nodes;
     // Only version 2 has this query. The status comes second, because it shows no migration before the upgrade, either.
-    const answer = await (await fetch(`${node.url}/v1/query/expiring?input={"before":0}`)).json();
+    const answer = await (await fetchAsOwner(`${node.url}/v1/query/expiring?input={"before":0}`)).json();
     const { migration, irreversible } = await node.fetchStatus();
     if (migration?.phase === "building" || migration?.phase === "converting") {
       this.#migrating.from = Math.min(this.#migrating.from, irreversible.height);
@@ -152,7 +153,7 @@ export class Timeline {
   async #describeTrials(): Promise<string> {
     if (this.phase !== "proposal") return "";
     const answers = await Promise.all(
-      this.#nodes.map(async ({ url }) => (await fetch(`${url}/v1/upgrade/progress`)).json()),
+      this.#nodes.map(async ({ url }) => (await fetchAsOwner(`${url}/v1/upgrade/progress`)).json()),
     );
     return answers.flatMap(({ trial }) => (trial ? `trial: ${trial.phase} ${trial.done}` : [])).join();
   }

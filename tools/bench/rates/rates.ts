@@ -16,6 +16,7 @@ import { type Limits, measureHardwareBaseline } from "../hardwareBaseline.ts";
 import { combineRuns, measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
 import { warmUpFor } from "../warmUp.ts";
 import { readAccountsTemplateSource, TransferWorkload } from "./bank.ts";
+import { fetchAsOwner } from "../../network/fetchAsOwner.ts";
 
 export interface NetworkSpec {
   readonly engine: EngineName;
@@ -137,7 +138,7 @@ async function measureResources({ nodes }: NetworkProcesses): Promise<Resources>
 }
 
 async function fetchResidentMemory(url: string): Promise<number | undefined> {
-  const text = await (await fetch(`${url}/metrics`)).text();
+  const text = await (await fetchAsOwner(`${url}/metrics`)).text();
   const match = /^cairn_process_resident_memory_bytes (\S+)/m.exec(text);
   return match ? Math.round(Number(match[1]) / 1e6) : undefined;
 }

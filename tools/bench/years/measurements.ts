@@ -11,6 +11,7 @@ import { NodeProcess, runProgram } from "../../network/processes.ts";
 import { readCpuSeconds, readResidentMegabytes } from "../../network/resourceUsage.ts";
 import { round, sumBy } from "../statistics.ts";
 import { signOperations } from "../project.ts";
+import { fetchAsOwner } from "../../network/fetchAsOwner.ts";
 
 export const ROWS = ["start", "backup", "nightly", "restore", "join", "replay"] as const;
 
@@ -239,5 +240,5 @@ async function hasReceiptsOfFirstBlock(node: NodeProcess): Promise<boolean> {
 }
 
 async function fetchText({ url }: NodeProcess, path: string): Promise<string> {
-  return (await fetch(url + path, { signal: AbortSignal.timeout(STALL_MS) })).text();
+  return (await fetchAsOwner(url + path, { signal: AbortSignal.timeout(STALL_MS) })).text();
 }
