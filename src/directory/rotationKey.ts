@@ -4,9 +4,9 @@
  *
  *     node.key (old)  next.key (new)        the change is proposed, approved and under way
  *     node.key (new)  previous.key (old)    the node has switched, and the new set has committed no block yet
- *     node.key (new)  former-....key (old)  the old key is retired
+ *     node.key (new)  former-....key (old)  the old key is retired, until the node has stored the change as final
  */
-import { chownSync, existsSync, linkSync, renameSync, rmSync, statSync } from "node:fs";
+import { chownSync, existsSync, linkSync, readdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { err, ok, type Result } from "../../base/result.ts";
 import { syncDirectory } from "../system/diskSync.ts";
@@ -91,4 +91,19 @@ export function retireKey(dir: string, { role, key }: StoredRotationKey): string
   renameSync(join(dir, ROTATION_KEY_FILES[role]), file);
   syncDirectory(dir);
   return file;
+}
+
+/**
+ * Deletes the retired keys, with which a thief could sign a false history. Throws the system's error.
+ * @param inUse public keys whose files stay
+ * @returns the names of the deleted files
+ */
+export function deleteFormerKeys(dir: string, inUse: readonly string[]): string[] {
+  const names = readdirSync(dir).filter((name) => {
+    const [, prefix] = /^former-([0-9a-f]{12})\.key$/.exec(name) ?? [];
+    return prefix !== undefined && !inUse.some((key) => key.startsWith(prefix));
+  });
+  for (const name of names) rmSync(join(dir, name));
+  if (names.length > 0) syncDirectory(dir);
+  return names;
 }

@@ -1,6 +1,9 @@
-/** Manages the second key during a key rotation: reads the new or old key for the replica, and retires the old key. */
+/** Manages the second key during a key rotation: reads the new or old key for the replica, retires the old one, and deletes it. */
+import type { Ledger } from "../../chain/ledger.ts";
+import { isMember, listConfigurations, type ProducerSets } from "../../chain/producers/producerSets.ts";
 import type { SecondKey } from "../../consensus/protocol/options.ts";
-import { readRotationKey, retireKey } from "../directory/rotationKey.ts";
+import { deleteFormerKeys, readRotationKey, retireKey } from "../directory/rotationKey.ts";
+import type { ChainReader } from "../storage/chain/chainReader.ts";
 import { getErrorMessage } from "../system/systemError.ts";
 import { includesHonestProducer, type CurrentProducers } from "./currentProducers.ts";
 import type { StartOptions } from "./startTypes.ts";
@@ -10,6 +13,8 @@ export class RotationKeyManager {
   /** Producers whose latest admission check refused this node. */
   readonly #refusingProducers = new Set<string>();
   #faultTold: string | undefined;
+  /** The final producer sets, a height at which they were in force, and whether the keys that they lack are deleted. */
+  #final: { readonly sets: ProducerSets; readonly height: number; isCleared: boolean } | undefined;
 
   constructor(options: Pick<StartOptions, "dir" | "key" | "log">) {
     this.#options = options;
@@ -49,12 +54,33 @@ export class RotationKeyManager {
     return isNamed === true && includesHonestProducer(this.#refusingProducers, producers);
   }
 
+  /**
+   * Deletes former keys once no fork or restart can need them: an irreversible block has been made by producers that
+   * include this node's key and exclude those keys, and this node's disk knows that the block is irreversible. A follower
+   * keeps its former key, because the change that replaces that key may still fail.
+   */
+  deleteUnneededKeys({ irreversible }: Pick<Ledger, "irreversible">, disk: Pick<ChainReader, "readMeta">): void {
+    const { dir, key, log } = this.#options;
+    const { sets, setsAfter, height } = irreversible;
+    if (this.#final?.sets.hash !== sets.hash) this.#final = { sets, height, isCleared: false };
+    if (this.#final.isCleared || !isMember(sets, key.publicKey)) return;
+    try {
+      if ((disk.readMeta().irreversible?.height ?? 0) < this.#final.height) return;
+      const inUse = [sets, setsAfter].flatMap(listConfigurations).flatMap(({ producers }) => producers);
+      for (const file of deleteFormerKeys(dir, inUse)) log.write("info", "node", "has deleted a former key", { file });
+    } catch (error) {
+      log.write("warn", "node", `cannot delete its former keys, so delete former-*.key: ${getErrorMessage(error)}`);
+    }
+    this.#final.isCleared = true;
+  }
+
   retireOldKey(): void {
     const { dir, key, log } = this.#options;
     const read = readRotationKey(dir, key);
     if (!read.ok || read.value?.role !== "former") return;
     try {
       log.write("info", "node", "has rotated its key; the old key is retired", { file: retireKey(dir, read.value) });
+      this.#final = undefined;
     } catch (error) {
       log.write(
         "warn",

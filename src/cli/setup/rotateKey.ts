@@ -65,7 +65,7 @@ function printReplacedKey({ producer, ...replaced }: ReplacedKey, flags: RotateF
             `  cairn producers propose DIR --replace ${change}`,
             `On a private chain, that producer first admits the new key: cairn followers admit DIR ${key}`,
             `After the change, keep or drop the followers of the old key: cairn followers keep DIR, or drop`,
-            `Delete the old key when all producers are active`,
+            `The node deletes the old key when the change is final. Destroy your backups of it`,
           ]),
     ].join("\n"),
   );

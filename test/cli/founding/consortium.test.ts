@@ -1,6 +1,6 @@
 /** Real nodes of a founded private BFT chain: their operators rotate keys while the chain runs. */
 // @module-tag release
-import { cpSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { cpSync, linkSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
 import { readNodeDirectory } from "../../../src/directory/nodeDirectory.ts";
@@ -57,8 +57,12 @@ async function approve(id: string, name: string): Promise<void> {
   await cairn(`producers approve ${id} ${name} --yes`);
 }
 
+/** Whether a node has another key, and no file of the old one. */
 const isRetired = (name: string, key: string): boolean =>
-  existsSync(join(root, name, `former-${key.slice(0, 12)}.key`));
+  keyOf(name) !== key &&
+  readdirSync(join(root, name))
+    .filter((file) => file.endsWith(".key"))
+    .join() === "node.key";
 let basePort: number;
 
 /** Three founders who are all needed for a quorum can rotate a key after withdrawing a first attempt. */
@@ -91,7 +95,7 @@ async function rotateFounderKey(): Promise<void> {
       .api.nodes()
       .nodes.map(({ name }) => name),
   ).toEqual(names);
-  expect(readdirSync(join(root, "a")).filter((file) => file.includes(".key"))).toHaveLength(2);
+  expect(readdirSync(join(root, "a")).filter((file) => file.includes(".key"))).toHaveLength(1);
 }
 
 /** A producer that misses the end of its key rotation switches to the new key when peers refuse the old one. */

@@ -2,7 +2,8 @@
  * The actions of operators and accidents on a chain, one row each. An action follows the guide, and ends when it has
  * been undone or has taken effect.
  */
-import { readdirSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type NodeProcess, poll } from "../../../tools/network/processes.ts";
 import type { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
@@ -143,15 +144,16 @@ async function migrate(scene: Scene): Promise<ActionFacts> {
 async function rotateKey(scene: Scene): Promise<ActionFacts> {
   const { chain, random } = scene;
   const { node } = random.pick(chain.producers);
-  const countFormerKeys = () => readdirSync(node.dir).filter((name) => name.startsWith("former-")).length;
-  const before = countFormerKeys();
+  const readKey = () => readFileSync(join(node.dir, "node.key"), "utf8");
+  const before = readKey();
+  const isRotated = () => readKey() !== before && !existsSync(join(node.dir, "previous.key"));
   const file = `${chain.nameFile("proposal")}.json`;
   const [, id] = /producers approve (\w+) DIR/.exec(await chain.run("keys", "rotate", node.name, "--out", file)) ?? [];
   for (const other of chain.producers.filter((each) => each.node !== node)) {
-    if (id === undefined || countFormerKeys() > before) break;
+    if (id === undefined || isRotated()) break;
     if (/active from/.test(await chain.run("producers", "approve", id, other.node.name, "--yes"))) break;
   }
-  await poll("the new key", STEP_MS, async () => countFormerKeys() > before || undefined, 500);
+  await poll("the new key", STEP_MS, async () => isRotated() || undefined, 500);
   await sleep(1_000);
   return { detail: node.name };
 }
