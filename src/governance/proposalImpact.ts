@@ -71,7 +71,7 @@ export async function findProposalImpact(
   return { followers, keepAccess, proposals: proposals ?? [], requests: requests?.list ?? [], incomplete };
 }
 
-async function findAccessChanges(
+export async function findAccessChanges(
   { producers }: ProducerProposal,
   { leaves, newKeys, barred = [] }: ProducerDifference,
   sources: DependentSources,

@@ -64,6 +64,7 @@ import { resolveUrlAndTokenFlags } from "./localNodeClient.ts";
 import { formatChangeInProgress } from "./producers.ts";
 import { printProposalImpact } from "./printProposalImpact.ts";
 import { computeProposalDiff, formatProposalDiff, formatProposalHeadline } from "./formatProposals.ts";
+import { buildCompleteRemoval } from "./completeRemoval.ts";
 import { createConfirmationCallbacks } from "./formatCodeChange.ts";
 
 /** Default of `--out`. */
@@ -109,9 +110,8 @@ export async function producersProposeCommand(dirs: readonly string[], given: Pr
   if (files.length === 0) requireGovernanceKeys(keys, now);
   if (flags.private === true) await requirePrivateChainSupport(now, flags);
   const first = dirs[0] === undefined ? undefined : readDirectoryGenesis(dirs[0]).limits;
-  const draft = hasRequestedChange(flags)
-    ? buildProposal(known, flags, known.time + parseLifetimeMs(flags), first)
-    : undefined;
+  const build = (wanted: RequestedChanges) => buildProposal(known, wanted, known.time + parseLifetimeMs(flags), first);
+  const draft = hasRequestedChange(flags) ? await buildCompleteRemoval(build, flags, asked) : undefined;
   const unsigned = assembleProposal(files, known, keys, draft);
   const { proposal } = unsigned;
   requireNonEmptyProposal(proposal, now, flags);

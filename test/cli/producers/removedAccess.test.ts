@@ -1,4 +1,4 @@
-/** `cairn producers propose` warns of a removed producer that another one still admits as a follower. */
+/** `cairn producers propose` lets no removed producer keep its access or its accounts by oversight. */
 // @module-tag release
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -28,7 +28,7 @@ async function start(name: string) {
   return { api: node.api, url: http.url, key: key.publicKey };
 }
 
-test("A removal names the producer that keeps access, and its remedy ends that access", async () => {
+test("A removal also bars a key that a remaining producer admits as a follower", async () => {
   for (const [index, name] of ["north", "east"].entries())
     await cairn(`member ${name} --address 127.0.0.1:${port + 10 * index}`);
   await cairn("found north/north.member.json east/east.member.json --name pair --engine raft");
@@ -41,19 +41,10 @@ test("A removal names the producer that keeps access, and its remedy ends that a
   await expect
     .poll(async () => (await answerOf(["followers", "revoke", "east", "guest"], root)).err, WAIT)
     .toContain(`cairn producers propose east --bar ${guest}`);
-  const remove = "producers propose north --remove east --force";
 
-  const barring = await cairn(`${remove} --bar ${east.key} --json --out barring.json`);
-  expect([JSON.parse(barring.out).dependents.keepAccess, barring.err]).toEqual([
-    [],
-    expect.not.stringContaining("still read"),
-  ]);
-  const { out, err } = await cairn(remove.replace("north", "north east"));
-  expect(out).toMatch(/keeps access +east \(\w{12}\), as a follower admitted by north/);
-  await cairn(`kv put removed 1 --url ${north.url}`);
-  await vi.waitUntil(() => east.api.read(utf8("removed"), "head"), WAIT);
-
-  await cairn(`producers propose north ${/--bar \w+/.exec(err)?.[0]}`);
+  const { out, err } = await cairn("producers propose north east --remove east --force");
+  expect(out).toMatch("barred");
+  expect(out + err).not.toMatch(/keeps access|still read/);
   await cairn(`kv put barred 1 --url ${north.url}`);
   await vi.waitUntil(() => east.api.status().problems.some(({ code }) => code === "LOCKED_OUT"), WAIT);
   expect(east.api.read(utf8("barred"), "head")).toBeUndefined();
