@@ -24,7 +24,7 @@ it("The sealer and the recipients open a value, also with a file of several keys
   await expect(unseal(sealed, south.encryptionKey)).rejects.toThrow(failure("INVALID_ARGUMENT"));
 });
 
-it("After a failover, seal takes the keys from the first node again", async () => {
+it("With several nodes, seal takes the keys only from those that are listed as own, even while these are down", async () => {
   let isDown = true;
   const fetch = async (url: string) => {
     const { port, pathname } = new URL(url);
@@ -36,9 +36,11 @@ it("After a failover, seal takes the keys from the first node again", async () =
     });
   };
   const app = new CairnClient(["http://127.0.0.1:1", "http://127.0.0.1:2"], { platform: { fetch } }).for("a");
-  await seal(app, value, terms);
+  await expect(seal(app, value, terms)).rejects.toThrow(/ownNodes/);
+  const own = { ...terms, ownNodes: ["http://127.0.0.1:1"] };
+  await expect(seal(app, value, own)).rejects.toThrow(/down/);
   isDown = false;
-  expect((await unseal(await seal(app, value, terms), south.identity)).value).toEqual(value);
+  expect((await unseal(await seal(app, value, own), south.identity)).value).toEqual(value);
 });
 
 it("A post-quantum identity opens what was sealed for its recipient", async () => {

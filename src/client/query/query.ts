@@ -15,6 +15,11 @@ export interface Query {
   readonly input: string;
 }
 
+/** The option by which `seal` asks only the nodes of the user's organisation. */
+export interface OwnNodesOption {
+  readonly own?: { readonly urls: readonly string[] | undefined; readonly refuse: (message: string) => never };
+}
+
 export interface QueryResponse {
   readonly result: unknown;
   /** Height and chain of the state that was read. */
@@ -30,8 +35,7 @@ export interface QueryResponse {
  */
 export async function sendQuery(
   { name, input }: Query,
-  options: QueryOptions &
-    WithDeadline & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher; readonly prefersFirstNode?: boolean },
+  options: QueryOptions & WithDeadline & { readonly onStale?: OnStale; readonly batcher?: QueryBatcher },
   caller: HttpCaller,
   minHeightOf = (_chainId: string | undefined): number => options.minHeight ?? caller.writtenHeight,
 ): Promise<QueryResponse> {
@@ -42,7 +46,6 @@ export async function sendQuery(
     return value.height < minHeight ? { kind: "behind", height: value.height, minHeight } : { kind: "value", value };
   };
   const { at = "irreversible", linearizable = false, batcher } = options;
-  if (options.prefersFirstNode) caller.nodes.preferFirstNode();
   const state = `at=${at}${linearizable ? "&linearizable=true" : ""}`;
   const withInput = `/v1/query/${name}?input=${encodeURIComponent(input)}&${state}`;
   if (withInput.length <= URL_LENGTH_MAX) {

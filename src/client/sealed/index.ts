@@ -26,6 +26,7 @@ import {
 import { findJsonLoss } from "../../application/jsonLoss.ts";
 import { type Schema, validate } from "../../application/schema.ts";
 import { shareErrorClass } from "../../../base/errorClasses.ts";
+import type { OwnNodesOption } from "../query/query.ts";
 import { newSalt } from "../salt.ts";
 import { isObject, isText, parseJson } from "../../../base/jsonGuards.ts";
 import { IdentityFailure, INVALID_IDENTITY_MESSAGE, createDecrypterFromKeys } from "./secretKeys.ts";
@@ -78,6 +79,8 @@ export interface SealOptions {
   readonly about: string;
   /** Other organisations that can decrypt the value. */
   readonly to?: readonly string[];
+  /** The URLs of your organisation's nodes, which alone are asked for the keys. A client with several URLs needs it. */
+  readonly ownNodes?: readonly string[] | undefined;
 }
 
 /**
@@ -94,7 +97,7 @@ export async function newEncryptionKey(): Promise<{ readonly identity: string; r
 
 /**
  * Seals a JSON value for some organisations.
- * @param keys a client, whose nodes are all trusted for the keys, or keys that you have checked yourself
+ * @param keys a client of your own node, a client with several URLs and `options.ownNodes`, or keys that you have checked yourself
  * @throws SealError
  * @example
  * import { seal } from "cairn-ledger/client/sealed";
@@ -112,7 +115,7 @@ export async function seal<T>(keys: KeySource | EncryptionKeys, value: T, option
   if (lost !== undefined) throw new SealError("INVALID_ARGUMENT", "JSON cannot keep this value; use text for it");
   const { by, about } = options;
   const to = [...new Set([by, ...(options.to ?? [])])];
-  const organisations = "query" in keys ? await fetchEncryptionKeys(keys) : keys;
+  const organisations = "query" in keys ? await fetchEncryptionKeys(keys, options.ownNodes) : keys;
   const findKey = (name: string): string => organisations.find((each) => each.name === name)?.encryptionKey ?? "";
   const encrypter = new Encrypter();
   for (const name of to) {
@@ -153,14 +156,14 @@ function prependStanza(encrypter: Encrypter, stanza: Stanza): void {
   recipients[0] = { wrapFileKey: async (fileKey) => [stanza, ...(await first.wrapFileKey(fileKey))] };
 }
 
-/**
- * Fetches the encryption keys, preferring the first node even after a failover, because a node that returns false keys
- * could decrypt the value.
- */
-async function fetchEncryptionKeys(source: KeySource): Promise<EncryptionKeys> {
-  const query: { listOrganisations(input: object, options: object): EncryptionKeys | Promise<EncryptionKeys> } =
+/** Fetches the encryption keys from own nodes, because a node that returns false keys could decrypt the value. */
+async function fetchEncryptionKeys(source: KeySource, urls: SealOptions["ownNodes"]): Promise<EncryptionKeys> {
+  const query: { listOrganisations(input: object, options: OwnNodesOption): EncryptionKeys | Promise<EncryptionKeys> } =
     source.query;
-  return query.listOrganisations({}, { prefersFirstNode: true });
+  const refuse = (message: string): never => {
+    throw new SealError("INVALID_ARGUMENT", message);
+  };
+  return query.listOrganisations({}, { own: { urls, refuse } });
 }
 
 /**
