@@ -619,7 +619,7 @@ describe("cairn devnet", () => {
       ]);
       // The chain begins with the newest rules, so values can be proven as soon as the follower has chosen its chain.
       await expect
-        .poll(() => cairn(["kv", "get", "nothing", "--verify", "--url", follower]), { interval: 500 })
+        .poll(() => cairn(["kv", "get", "nothing", "--verify", "--trust-source", "--url", follower]), { interval: 500 })
         .toMatchObject({ status: 1, err: expect.stringContaining('proven that there is no key "nothing"') });
       const network = await cairn(["inspect", "dev"]);
       expect([network.status, network.err]).toEqual([3, expect.stringContaining("name one, such as dev/node0")]);

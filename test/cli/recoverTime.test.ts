@@ -291,7 +291,7 @@ test("A chain that is a year ahead says so, and --reset-time brings it back with
   await node.stop();
   expect(await cairn("snapshot", "create", "new", "--out", "new.snapshot")).toMatchObject({ status: 0 });
   const restore = (dir: string, ...more: string[]) => cairn("snapshot", "restore", "new.snapshot", dir, ...more);
-  expect(await restore("bare", ...ports)).toMatchObject({
+  expect(await restore("bare", "--trust-source", ...ports)).toMatchObject({
     status: 0,
     err: expect.stringContaining("copy genesis.state"),
   });

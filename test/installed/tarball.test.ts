@@ -42,7 +42,7 @@ test("The unpacked tarball runs a node without npm, and says what it needs to pa
   const node = shell.start("node package/bin/cairn.js start node");
   await node.says("listening");
   await cairn("kv put greeting hello");
-  expect(await cairn("kv get greeting --verify")).toContain("hello");
+  expect(await cairn("kv get greeting --verify --trust-source")).toContain("hello");
   await cairn("backup create node backup");
   await node.stop();
   await expect(cairn("pack package/templates/tickets/src/application.ts")).rejects.toThrow("npm install");

@@ -162,7 +162,7 @@ export const COLUMNS: readonly Column[] = [
   command("tx show {oldTx} --proof --url URL", ALL_HISTORY, proven),
   command("tx show {newTx} --proof --url URL", NEW, proven),
   command("kv get {oldKey} --verify --genesis {genesis} --url URL --json", [], proven),
-  command("kv get {newKey} --verify --url URL", [], (value, { err }) => [
+  command("kv get {newKey} --verify --trust-source --url URL", [], (value, { err }) => [
     value,
     /certified at .*/.exec(String(err))![0],
   ]),

@@ -110,7 +110,7 @@ export interface Row {
 
 const restoredSnapshot = (from: string, flag: string) => async (name: string, flags: string) => {
   await cairn(`snapshot create ${from} --out ${name}.snapshot${flag}`);
-  await cairn(`snapshot restore ${name}.snapshot ${name} --genesis idle/genesis.json ${flags}`);
+  await cairn(`snapshot restore ${name}.snapshot ${name} --trust-source --genesis idle/genesis.json ${flags}`);
 };
 const empty = (name: string, flags: string) => cairn(`join ${name} idle/genesis.json --yes ${flags}`);
 

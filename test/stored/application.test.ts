@@ -44,7 +44,7 @@ describe.each(storedArchives().filter(([, kind]) => kind === "application"))("Re
 
   test("The signed snapshot verifies, and a node from the newest snapshot has the notes", async () => {
     await cairn(`snapshot verify signed.snapshot ${trusted}`);
-    await expectRestored("snapshot restore newest.snapshot", "from-snapshot");
+    await expectRestored("snapshot restore --trust-source newest.snapshot", "from-snapshot");
   });
 
   if (isPacked)

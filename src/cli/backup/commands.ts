@@ -109,6 +109,7 @@ function addSnapshotCommands(program: Command) {
     .description("create the directory of a new follower from a snapshot")
     .argument("<from>", "a file, - for standard input, or a node's URL")
     .argument("<dir>", "a new or empty directory")
+    .option("--trust-source", "accept a state that cannot be checked against the genesis, and need no --genesis")
     .addHelpText(...formatExamples("cairn snapshot restore http://10.0.0.1:26601 me --genesis genesis.json"));
   return { snapshotCreate, snapshotVerify, snapshotRestore };
 }

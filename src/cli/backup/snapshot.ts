@@ -40,6 +40,7 @@ import { EXIT, type ExitStatus, isSystemError, throwWriteError, unwrapDirectoryR
 import { deriveNodeName, toNodeSettings } from "../setup/init.ts";
 import { loadChainApplication, resolveApplicationChoice } from "../setup/project.ts";
 import { formatSeconds, formatFields, print, printError, printJson, printResult } from "../terminal.ts";
+import { requireTrustAnchor } from "../trustFlags.ts";
 // oxlint-disable-next-line no-restricted-imports -- A snapshot is binary.
 import { readChunks } from "../../system/textFile.ts";
 import { formatCheckLines, listCheckIfRangeNonEmpty } from "../../inspect/verificationReport.ts";
@@ -213,6 +214,7 @@ export async function snapshotRestoreCommand(
   dir: string,
   flags: Flags["snapshotRestore"],
 ): Promise<ExitStatus> {
+  requireTrustAnchor(flags);
   return withSnapshotErrors(from, async () => {
     const check = await installFrom(from, dir, flags);
     copyEarlierTransactions(check.genesis, flags.genesis, dir);
@@ -245,7 +247,7 @@ function copyEarlierTransactions({ continues, firstState }: GenesisFile, given: 
 
 /** Makes a node's directory from a snapshot file, without a report. */
 export async function restoreSnapshotFile(file: string, dir: string): Promise<void> {
-  await withSnapshotErrors(file, () => installFrom(file, dir, {}).then(() => EXIT.ok));
+  await withSnapshotErrors(file, () => installFrom(file, dir, { trustSource: true }).then(() => EXIT.ok));
 }
 
 async function installFrom(from: string, dir: string, flags: Flags["snapshotRestore"]): Promise<SnapshotVerifier> {
@@ -263,6 +265,7 @@ async function installFrom(from: string, dir: string, flags: Flags["snapshotRest
       },
       onProgress: ({ entries, stateBytes, blocks }) =>
         show(() => `${entries} entries, ${Math.round(stateBytes / 1e6)} MB, ${blocks} blocks`),
+      onVerified: flags.trustSource ? undefined : requireProvenState,
     }),
   ).catch((error: unknown) => {
     // At this point, a system or SQLite error can only come from writing the new directory.
@@ -271,6 +274,18 @@ async function installFrom(from: string, dir: string, flags: Flags["snapshotRest
   const check = unwrapDirectoryResult(installed);
   for (const packed of await laterCode()) writeCode(dir, "received", packed);
   return check;
+}
+
+/** Throws a Failure (exit status 1) if whoever made the snapshot could have forged its state. */
+function requireProvenState(check: SnapshotVerifier): void {
+  if (check instanceof SignedSnapshotVerifier || (check.isStateCertified && !check.trustsProducers)) return;
+  const why = check.trustsProducers ? "the changes of its producers" : "its state";
+  const remedy =
+    "Make one with cairn snapshot create --signed, or restore a backup. If you trust its maker, add --trust-source";
+  throw new Failure(
+    "refused",
+    `this snapshot does not prove ${why}, so it could be forged; nothing was changed\n${remedy}`,
+  );
 }
 
 /** Describes which light-client proofs a node can serve after it has been restored from this snapshot. */

@@ -19,11 +19,13 @@ import { EXIT, type ExitStatus } from "../error.ts";
 import { parseDurationFlag } from "../input.ts";
 import { isNodeCutOffFromChain } from "../staleNodes.ts";
 import { colourize, print, printError, printJson } from "../terminal.ts";
+import { requireTrustAnchor } from "../trustFlags.ts";
 import type { Flags } from "./commands.ts";
 
 export async function auditCommand(urls: readonly string[], flags: Flags["audit"]): Promise<ExitStatus> {
   const intervalMs = parseDurationFlag("--interval", flags.interval, { bare: "ms", minMs: 1, maxMs: 3_600_000 });
   for (const url of urls) requireValidUrl(url);
+  requireTrustAnchor(flags);
   // Audited nodes are untrusted, so CAIRN_TOKEN is never sent to them.
   const token = resolveTokens({ url: urls, token: flags.token ?? [] });
   const client = new CairnClient(urls[0] as string, { token });

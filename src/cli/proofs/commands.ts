@@ -1,6 +1,7 @@
 /** Declares `cairn audit` and `cairn collections`. */
 import { type Command, Option, type OptionValues } from "@commander-js/extra-typings";
 import { CHANGES_FILE_HELP, collectRepeatedOption, formatExamples, TOKENS_HELP, type InferFlags } from "../flags.ts";
+import { TRUST_SOURCE_HELP } from "../trustFlags.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
@@ -9,7 +10,8 @@ export function addCommands(program: Command) {
     .command("audit")
     .description("verify the proofs of several nodes continuously, and raise an alarm if their histories differ")
     .argument("<url...>", "URLs of the nodes; they need not be trusted")
-    .option("--genesis <file>", "genesis.json of the chain (default: the genesis that the first node serves)")
+    .option("--genesis <file>", "genesis.json of the chain")
+    .option("--trust-source", TRUST_SOURCE_HELP)
     .option("--from <file>", "continue from the proof of a block, such as head.json of an earlier audit")
     .option("--dir <dir>", "directory for the newest proof, the log of heads and any evidence", "cairn-audit")
     .option("--token <token>", TOKENS_HELP, collectRepeatedOption)

@@ -16,6 +16,7 @@ import { describeSigners, parseFreshnessFlags } from "../proofs/verifyProof.ts";
 import { withUnresponsiveWarning } from "../unresponsiveNodes.ts";
 import { createStaleNodeWarner } from "../staleNodes.ts";
 import { printError, printJson } from "../terminal.ts";
+import { requireTrustAnchor } from "../trustFlags.ts";
 import type { Flags } from "./commands.ts";
 import { throwKeyNotFound, printValue } from "./kvOutput.ts";
 
@@ -25,6 +26,7 @@ export async function getValueWithProof(key: string, flags: Flags["kvGet"]): Pro
     throw new Failure("invalid", "--verify reads the newest certified block: not with --linearizable or --at head");
   if (key === "") throw new Failure("invalid", "a key has at least one byte");
   const freshness = parseFreshnessFlags(flags);
+  requireTrustAnchor(flags);
   const client = createCliClient(flags);
   const genesis =
     flags.genesis === undefined

@@ -286,7 +286,7 @@ it("An audit exits with 3 if no node is reachable or the genesis is invalid, and
   const dir = ["--dir", join(root, "statuses"), "--once"];
   const nobody = await audit(...down, "--genesis", genesisFile, ...dir);
   expect([nobody.status, nobody.text]).toEqual([3, expect.stringContaining("nothing proven")]);
-  const unserved = await audit(...down, ...dir);
+  const unserved = await audit(...down, "--trust-source", ...dir);
   expect([unserved.status, unserved.text]).toEqual([3, expect.stringContaining("cannot reach http://127.0.0.1:1")]);
   expect((await audit(down[0]!, urls["honest"]!, "--genesis", genesisFile, ...dir)).status).toBe(0);
 
@@ -296,6 +296,7 @@ it("An audit exits with 3 if no node is reachable or the genesis is invalid, and
   }
   const wrong = join(root, "wrong.json");
   writeFileSync(wrong, "{}");
+  expect(await audit(urls["honest"]!, ...dir)).toMatchObject({ status: 2, text: expect.stringContaining("--genesis") });
   const bad = await audit(urls["honest"]!, "--genesis", wrong, ...dir);
   expect([bad.status, bad.text]).toEqual([3, expect.stringMatching(`^cairn: ${wrong}: `)]);
 });

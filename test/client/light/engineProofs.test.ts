@@ -144,7 +144,7 @@ describe.each([
       asked.endsWith("/v1/genesis") ? Response.json(chainGenesis(from).value) : real().fetch()(asked),
     );
     const audit = (...more: string[]) =>
-      answerOf(["audit", url, "--once", "--dir", join(root, `audit ${from}`), ...more], root);
+      answerOf(["audit", url, "--trust-source", "--once", "--dir", join(root, `audit ${from}`), ...more], root);
     const { status, out } = await audit();
     const again = await audit("--json");
     server.close();

@@ -85,8 +85,8 @@ beforeAll(async () => {
     collection: await curl(shop, "/v1/collections/debts?proof=true"),
     operation: await curl(shop, `/v1/transactions/${ids.set}?proof=true`),
     failure: await curl(shop, `/v1/transactions/${ids.failed}?proof=true`),
-    "value, cairn": await printed("kv", "get", "debt/ann", "--verify", "--json"),
-    "no value, cairn": await printed("kv", "get", "debt/eve", "--verify", "--json"),
+    "value, cairn": await printed("kv", "get", "debt/ann", "--verify", "--trust-source", "--json"),
+    "no value, cairn": await printed("kv", "get", "debt/eve", "--verify", "--trust-source", "--json"),
     "value, light": await light(kv, (client) => client.get("debt/ann")),
     "entry, light": await light(shop, (client) => client.entry("debts", "bob")),
     "page, light": await light(shop, (client) => client.entries("debts", { limit: 2 })),
@@ -226,7 +226,8 @@ describe("`cairn kv get`", () => {
   const get = (key: string, ...flags: readonly string[]) => cairn("kv", "get", key, "--url", kv.url, ...flags);
 
   it("kv get has one exit status for a proven absence, and another for a missing proof", async () => {
-    const absent = await get("debt/eve", "--verify", "--json");
+    expect(await get("debt/eve", "--verify")).toMatchObject({ status: 2, err: expect.stringContaining("--genesis") });
+    const absent = await get("debt/eve", "--verify", "--trust-source", "--json");
     expect([absent.status, JSON.parse(absent.out)]).toMatchObject([
       1,
       { error: { code: "KEY_NOT_FOUND" }, key: "debt/eve" },
@@ -236,7 +237,7 @@ describe("`cairn kv get`", () => {
       ["--max-age", "0"],
       ["--genesis", shop.genesisFile],
     ]) {
-      const { status, out } = await get("debt/eve", "--verify", "--json", ...flags);
+      const { status, out } = await get("debt/eve", "--verify", "--trust-source", "--json", ...flags);
       expect([status, JSON.parse(out)]).toMatchObject([3, { error: { code: "NOT_PROVEN" } }]);
     }
   });
@@ -246,9 +247,9 @@ describe("`cairn kv get`", () => {
     onTestFinished(() => void server.close());
     const refusal = { error: { code: "UNAUTHORIZED", message: "a token is needed" } };
     const url = await listen(server, async () => Response.json(refusal, { status: 401 }));
-    const { status, out } = await cairn("kv", "get", "debt/ann", "--verify", "--json", "--url", url);
+    const { status, out } = await cairn("kv", "get", "debt/ann", "--verify", "--trust-source", "--json", "--url", url);
     expect([status, out]).toEqual([3, expect.stringContaining("NOT_PROVEN")]);
-    expect((await get("", "--verify")).status).toBe(2);
+    expect((await get("", "--verify", "--trust-source")).status).toBe(2);
   });
 
   it("kv get escapes the control characters of a value on a terminal", async () => {

@@ -62,8 +62,8 @@ beforeAll(async () => {
     "transaction, cairn": () => printed("tx", "show", id, "--proof", "--url", url),
     "transaction, light client": () => json(light.transaction(id)),
     "transaction, node": () => answer(`/v1/transactions/${id}?proof=true`),
-    "value, cairn": () => printed("kv", "get", "key 2.0", "--verify", "--json", "--url", url),
-    "no value, cairn": () => printed("kv", "get", "nothing", "--verify", "--json", "--url", url),
+    "value, cairn": () => printed("kv", "get", "key 2.0", "--verify", "--trust-source", "--json", "--url", url),
+    "no value, cairn": () => printed("kv", "get", "nothing", "--verify", "--trust-source", "--json", "--url", url),
     "no value, node": async () => {
       // A node proves in its 404 that there is no such key.
       const { proof, producers: changes, error } = parsed(saved.get("no value, cairn") as string);

@@ -147,7 +147,7 @@ test.each([
     await cairn(`snapshot create ${net}/node1 --out ${net}.snapshot`);
     const addresses = `--listen 127.0.0.1:${port + 6} --http 127.0.0.1:${port + 7}`;
     await cairn(
-      `snapshot restore ${net}.snapshot ${net}/copy --genesis ${genesis} --application ${net}2.cairn ${addresses}`,
+      `snapshot restore ${net}.snapshot ${net}/copy --trust-source --genesis ${genesis} --application ${net}2.cairn ${addresses}`,
     );
     const copy = await start(join(root, net, "copy"));
     expect((await copy.client.for("assets").history("assets", "lamp")).versions).toEqual(versions);

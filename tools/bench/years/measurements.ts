@@ -133,7 +133,15 @@ export class AgedChainBenchmark {
     const { dir } = this.#source.node;
     const [snapshot, restored, audit] = [`${dir}.snapshot`, `${dir}.restored`, `${dir}.audit`];
     await this.#runCli("snapshot", "create", dir, "--out", snapshot, "--signed");
-    await this.#runCli("snapshot", "restore", snapshot, restored, "--genesis", join(dir, "genesis.json"));
+    await this.#runCli(
+      "snapshot",
+      "restore",
+      snapshot,
+      restored,
+      "--trust-source",
+      "--genesis",
+      join(dir, "genesis.json"),
+    );
     await this.#runCli("inspect", restored, "verify", "--audit", audit);
     await this.#runCli("backup", "verify", this.#backup, "--audit", audit);
     return audit;
