@@ -25,7 +25,7 @@ const isOld = !existsSync(join(dist, ".tsbuildinfo"));
 if (isOld || process.argv.includes("--clean")) rmSync(dist, { recursive: true, force: true });
 if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== sources) build();
 
-/** Links the command, so that `npx cairn` finds it. Without the link npm would pack and install the checkout first. */
+/** Links the command, so that `npx --no cairn` finds it. Without the link npm would pack and install the checkout first. */
 function linkCommand() {
   const folder = join(root, "node_modules", ".bin");
   const link = join(folder, "cairn");

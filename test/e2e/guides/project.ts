@@ -32,7 +32,7 @@ export class Programmer implements Reader {
   type(line: string): Promise<string> {
     return this.#terminal.type(
       line
-        .replace(/^npx /, "")
+        .replace(/^npx (?:--no )?/, "")
         .replace(/^cairn new /, `PATH="${this.#nodeFolder}:$PATH" $&--no-install --package unused `),
     );
   }

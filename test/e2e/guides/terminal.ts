@@ -18,7 +18,7 @@ const TAKES_BASE_PORT = /\bcairn (?:devnet|testnet|dev)\b/;
 /** A reader answers yes when these commands ask. This shell has no terminal, so it passes `--yes`. */
 const ASKS = /\bcairn (?:join|producers (?:approve|propose)|keys rotate|followers (?:keep|drop))\b/g;
 /** These commands run until they are stopped. A reader continues in another terminal when they are ready. */
-const SERVES = /^(?:\w+=\S* )*(?:npx )?cairn (?:devnet|dev|start|gateway)\b/;
+const SERVES = /^(?:\w+=\S* )*(?:npx (?:--no )?)?cairn (?:devnet|dev|start|gateway)\b/;
 const READY = /^(?:ready|listening) http/m;
 const READY_WITHIN_MS = 100_000;
 
