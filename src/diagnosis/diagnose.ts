@@ -25,7 +25,7 @@ import { checkClock, checkDisk, checkOpenFilesLimit } from "./machineChecks.ts";
 import { resolveApplication } from "../../chain/execution/codeSelection.ts";
 import { type ProducerSets, makeSingleSet } from "../../chain/producers/producerSets.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
-import { checkTlsCertificate, findSettingConflicts } from "./settingsChecks.ts";
+import { checkTlsCertificate, checkTokensFile, findSettingConflicts } from "./settingsChecks.ts";
 
 /** Yields the findings, check by check. @param sources settings that override config.toml */
 export async function* diagnoseNode(
@@ -52,7 +52,7 @@ export async function* diagnoseNode(
   const own = producers.find((each) => each.key === publicKey);
   if (!isRunning && chain.halt !== undefined) yield chain.halt;
   if (own !== undefined && !hasRecord) yield LOST_RECORD_FINDING;
-  const contradictions = [...findSettingConflicts(config, producers.length)];
+  const contradictions = [...findSettingConflicts(config, producers.length), ...checkTokensFile(config)];
   if (contradictions.length > 0) yield* contradictions;
   else yield { check: "settings", severity: "ok", message: `${loaded.file} is consistent` };
   const isPrivate = getTermsInForce(chain.sets?.current ?? {}, read.value.genesis.terms).private;

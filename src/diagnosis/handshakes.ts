@@ -15,7 +15,7 @@ import type { NodeStatus, RefusedLink } from "../api/node.ts";
 import { isNodeStatus } from "../client/responseGuards.ts";
 import { describeUnsupportedRelease } from "../client/request/unsupportedRelease.ts";
 import type { Config } from "../directory/config.ts";
-import { findOwnToken } from "../directory/tokens.ts";
+import { findOwnToken, toOwnAddress } from "../directory/tokens.ts";
 import type { NodeDirectory } from "../directory/nodeDirectory.ts";
 import { toRefusedLink } from "../node/health/refusedLinkAdvice.ts";
 import { toVersionFeatures, describeOutdatedPeer, PROTOCOL_VERSION } from "../node/version.ts";
@@ -57,7 +57,7 @@ function requestStatus(http: Config["http"]): Promise<IncomingMessage> {
   const { host, port, tls } = http;
   const secret = findOwnToken(http);
   const options = {
-    host: host === "0.0.0.0" ? "127.0.0.1" : host === "::" ? "::1" : host,
+    host: toOwnAddress(host),
     port,
     path: "/v1/status",
     headers: secret === undefined ? {} : { authorization: `Bearer ${secret}` },

@@ -1,12 +1,14 @@
-/** Checks that a node's settings fit together, and that its certificate is usable. */
+/** Checks that a node's settings fit together, and that its certificate and its file of tokens are usable. */
 import type { Config } from "../directory/config.ts";
 import { LOOPBACK } from "../directory/settings.ts";
+import { readTokensFile } from "../directory/tokens.ts";
 import { CertificateError, readCertificate, getValidityPeriod } from "../http/tlsCertificate.ts";
 import { parseEndpoint } from "./addressChecks.ts";
 import { type Finding, toFinding } from "./finding.ts";
 import type { Problem } from "../api/node.ts";
 import { listTlsCertificateProblems } from "../node/health/health.ts";
 import { formatUtcTime } from "../system/displayText.ts";
+import { getErrorMessage } from "../system/systemError.ts";
 
 /** Yields a finding for each combination of settings that conflict. */
 export function* findSettingConflicts(config: Config, producers: number): Generator<Finding> {
@@ -45,6 +47,14 @@ export function* findSettingConflicts(config: Config, producers: number): Genera
       `http.listen is ${http.host}, without TLS: tokens cross the network unencrypted`,
       "Set http.certificate, or listen on 127.0.0.1 behind a TLS proxy.",
     );
+}
+
+export function* checkTokensFile({ http }: Config): Generator<Finding> {
+  try {
+    if (http.tokensFile !== undefined) readTokensFile(http.tokensFile);
+  } catch (error) {
+    yield { check: "settings", severity: "critical", message: getErrorMessage(error), action: "Correct that file." };
+  }
 }
 
 export async function* checkTlsCertificate({ http }: Config): AsyncGenerator<Finding> {

@@ -1,4 +1,4 @@
-/** The tokens of a node that its settings do not list: those in `http.tokensFile`, and the two that each start makes. */
+/** A node's tokens outside `config.toml`: those in `http.tokensFile`, and the two that each start makes. */
 import { createHmac } from "node:crypto";
 import { RIGHTS } from "../api/route.ts";
 import { Failure } from "../system/failure.ts";
@@ -18,6 +18,11 @@ export function findOwnToken({ localTokenFile, token, tokens }: Config["http"]):
     const [strongest] = tokens.toSorted((one, other) => RIGHTS.indexOf(other.right) - RIGHTS.indexOf(one.right));
     return token ?? strongest?.secret;
   }
+}
+
+/** Returns the address for a node's own token. At another address of the same name, another user may listen. */
+export function toOwnAddress(listenHost: string): string {
+  return ["localhost", "0.0.0.0", "::"].includes(listenHost) ? "127.0.0.1" : listenHost;
 }
 
 /** Derives the token for links to the explorer. It can only read, because links get copied and browsers keep them. */

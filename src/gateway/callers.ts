@@ -16,9 +16,11 @@ export interface Caller {
 export class Callers {
   /** Tokens are looked up by their hashes, so that the time of a lookup tells nothing about them. */
   readonly #byTokenHash = new Map<string, Caller>();
+  readonly #metricsTokenHash: string | undefined;
 
   /** Opens all signers. Throws a Failure. */
-  constructor({ callers, complain }: GatewaySettings) {
+  constructor({ callers, metricsToken, complain }: GatewaySettings) {
+    this.#metricsTokenHash = metricsToken && hashToken(metricsToken);
     for (const [name, settings] of Object.entries(callers)) {
       const { operations } = settings;
       const mayCall = (operation: string): boolean =>
@@ -37,15 +39,26 @@ export class Callers {
 
   /** Throws a Problem unless the header `authorization` has a caller's token. */
   authenticate(header = ""): Caller {
-    const caller = this.#byTokenHash.get(hashToken(/^Bearer +(\S+)$/i.exec(header)?.[1] ?? ""));
+    const caller = this.#byTokenHash.get(hashBearerToken(header));
     if (caller !== undefined) return caller;
     throw new Problem(STATUS.unauthorized, "UNAUTHORIZED", "send a caller's token as authorization: Bearer TOKEN");
+  }
+
+  /** Throws a Problem unless the header has the token for metrics. They show each caller's traffic, so no caller gets them. */
+  requireMetricsToken(header = ""): void {
+    if (hashBearerToken(header) === this.#metricsTokenHash) return;
+    const remedy = "set metricsToken in the gateway's settings, and send it as authorization: Bearer TOKEN";
+    throw new Problem(STATUS.unauthorized, "UNAUTHORIZED", remedy);
   }
 }
 
 export function requirePermission(caller: Caller, operation: string): void {
   if (!caller.mayCall(operation))
     throw new Problem(STATUS.forbidden, "FORBIDDEN", `this operation is not on the list of ${caller.name}`);
+}
+
+function hashBearerToken(header: string): string {
+  return hashToken(/^Bearer +(\S+)$/i.exec(header)?.[1] ?? "");
 }
 
 function hashToken(token: string): string {

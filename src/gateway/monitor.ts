@@ -1,4 +1,4 @@
-/** The health and the metrics of a gateway. They need no token, and so show no more than names and counts. */
+/** The health and the metrics of a gateway. Health needs no token, and so shows no more than the names of webhooks. */
 import type { FastifyInstance } from "fastify";
 import { Counter, Gauge, Registry } from "@prometheus-io/client";
 import { STATUS } from "./answers.ts";
@@ -53,8 +53,7 @@ export class GatewayMonitor {
     this.#answers.inc({ caller: caller ?? "", status });
   }
 
-  addRoutes(app: FastifyInstance): void {
-    app.get("/metrics", async (_, reply) => reply.type(this.registry.contentType).send(await this.registry.metrics()));
+  addHealthRoutes(app: FastifyInstance): void {
     // A receiver that is down is no reason to send calls elsewhere, so only `/health` counts the webhooks.
     for (const [path, webhooks] of [
       ["/health/ready", []],

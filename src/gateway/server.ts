@@ -162,7 +162,11 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
   serve("GET", "/openapi.json", async ({ caller }) =>
     ok(buildDocument(application, await fetchNodeSchemas(chain), (name) => caller.mayCall(name))),
   );
-  monitor.addRoutes(app);
+  app.get("/metrics", async ({ headers }, reply) => {
+    callers.requireMetricsToken(headers.authorization);
+    return reply.type(monitor.registry.contentType).send(await monitor.registry.metrics());
+  });
+  monitor.addHealthRoutes(app);
   return app;
 }
 

@@ -34,9 +34,13 @@ const isWebhookUrl = (text: string): boolean => {
 const entryName = z.string().regex(/^[\w-]{1,64}$/, "must have only letters, digits, _ and -");
 const memberName = z.string().regex(/^\w+$/, "must have only letters, digits and _");
 const token = z.string().refine(isValidToken, "has a character that is not valid in a token");
+const ownToken = token.regex(
+  /^\S{16,}$/,
+  "must have at least 16 characters, and no space; openssl rand -hex 16 makes one",
+);
 
 const callerSchema = z.strictObject({
-  token: token.regex(/^\S{16,}$/, "must have at least 16 characters, and no space; openssl rand -hex 16 makes one"),
+  token: ownToken,
   key: z.string().min(1),
   signer: z.string().min(1).optional(),
   operations: z.array(
@@ -63,6 +67,7 @@ const settingsSchema = z.strictObject({
   certificate: z.string().min(1).optional(),
   certificateKey: z.string().min(1).optional(),
   withoutTls: z.boolean().default(false),
+  metricsToken: ownToken.optional(),
   nodes: z
     .array(
       z.strictObject({
@@ -150,6 +155,7 @@ function requireConsistency(settings: GatewaySettings): void {
   for (const [name, caller] of Object.entries(settings.callers)) {
     const other = owners.get(caller.token);
     if (other !== undefined) throw complain(`callers.${name}.token`, `the caller ${other} has the same token`);
+    if (caller.token === settings.metricsToken) throw complain("metricsToken", `the caller ${name} has the same token`);
     owners.set(caller.token, name);
   }
 }

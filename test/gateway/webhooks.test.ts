@@ -47,13 +47,20 @@ test("Chosen events arrive singly and in order, and a restart goes on after the 
   await expect.poll(listCents).toEqual([1, 2, 3, 4]);
 });
 
+test("Neither a stranger nor a caller gets the metrics, which show each caller's traffic", async () => {
+  const { url, ask } = await start();
+  expect((await fetch(`${url}/metrics`)).status).toBe(401);
+  expect(await ask("ann", "/metrics")).toMatchObject({ http: 401, detail: expect.stringContaining("metricsToken") });
+});
+
 test("A receiver that fails holds up only its own events, shows in health and metrics, and misses none", async () => {
   const refusals = [500, 302, 410];
   let isDown = true;
   const failing = await receive("failing", () => (isDown ? 503 : (refusals.shift() ?? 200)));
   const working = await receive("working", undefined, 'events = ["paid", "requestEnded"]');
-  const { url } = await start(head + failing.settings + working.settings);
-  const read = async (path: string) => (await fetch(url + path)).text();
+  const { url } = await start(`metricsToken = "${"m".repeat(16)}"\n${head}${failing.settings}${working.settings}`);
+  const headers = { authorization: `Bearer ${"m".repeat(16)}` };
+  const read = async (path: string) => (await fetch(url + path, { headers })).text();
   await pay(5, 6);
   await app.submit.freeze({ to: "nobody", on: false });
   await pay(7);

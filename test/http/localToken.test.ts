@@ -102,11 +102,12 @@ test("The token goes to no other address, port or path", async () => {
 });
 
 test("For localhost, the token goes to the node's own address, since another user may listen at the other", async () => {
-  const { url, port } = await serve();
+  const { url, port, secret } = await serve();
   const asked: string[] = [];
   const noting = (to: string, init: RequestInit) => (asked.push(new URL(to).origin), fetch(to, init));
-  await new CairnClient(`http://localhost:${port}`, { platform: { fetch: noting } }).status();
-  expect(asked).toEqual([url]);
+  for (const token of [undefined, secret])
+    await new CairnClient(`http://localhost:${port}`, { token, platform: { fetch: noting } }).status();
+  expect(asked).toEqual([url, url]);
 });
 
 test("The token does not go through the proxy of the environment", async () => {

@@ -2,7 +2,7 @@
 import { type CairnClient, ClientError } from "../../client/index.ts";
 import { findToken, isSameNode } from "../../client/request/nodePool.ts";
 import { type Config, loadConfig } from "../../directory/config.ts";
-import { findOwnToken } from "../../directory/tokens.ts";
+import { findOwnToken, toOwnAddress } from "../../directory/tokens.ts";
 import { readDirectoryGenesis } from "../../governance/signer.ts";
 import { findLockHolder } from "../../storage/lock.ts";
 import { type ClientFlags, createCliClient, resolveTokens, resolveUrls } from "../client.ts";
@@ -25,10 +25,9 @@ function findLocalNode(dir: string): OwnNode | undefined {
   const { http } = loaded.value.config;
   const holder = findLockHolder(dir);
   const { host, port } = holder?.http ?? http;
-  const isWildcard = /^(?:0\.0\.0\.0|::)$/.test(host);
-  // Another user can listen at the other address of `localhost`, so only a certificate makes that name safe.
-  const loopback = http.tls ? "localhost" : "127.0.0.1";
-  const name = isWildcard ? loopback : host.includes(":") ? `[${host}]` : host;
+  // A certificate is issued for a name, and makes that name safe.
+  const address = !http.tls ? toOwnAddress(host) : /^(?:0\.0\.0\.0|::)$/.test(host) ? "localhost" : host;
+  const name = address.includes(":") ? `[${address}]` : address;
   return { dir, url: `${http.tls ? "https" : "http"}://${name}:${port}`, token: holder && findOwnToken(http) };
 }
 

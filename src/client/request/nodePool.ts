@@ -26,7 +26,7 @@ export class PooledNode {
    */
   noBetterBefore = 0;
   readonly #platform: Platform;
-  readonly #localToken: LocalToken | undefined;
+  readonly #localToken: LocalToken;
 
   constructor(url: string, token: string | undefined, platform: Platform) {
     if (token !== undefined && !isValidToken(token))
@@ -35,12 +35,15 @@ export class PooledNode {
     this.token = token?.trim() || undefined;
     this.breaker = new CircuitBreaker(platform);
     this.#platform = platform;
-    this.#localToken = this.token === undefined ? new LocalToken(url) : undefined;
+    this.#localToken = new LocalToken(url);
   }
 
   /** Returns the URL and the token for a request now: the given token, or else the node's local one. */
   findTarget(): RequestTarget {
-    return this.#localToken?.find() ?? { url: this.url, token: this.token };
+    const local = this.#localToken.find();
+    // The local token takes its safe way also if the program has read it from the node's directory.
+    const isLocal = local !== undefined && (this.token ?? local.token) === local.token;
+    return isLocal ? local : { url: this.url, token: this.token };
   }
 
   /** Sends a request with the node's token, and again if the node has refused it because it has just started anew. */

@@ -150,6 +150,12 @@ test.each(["propose node --upgrade", "approve 12345678 node", "withdraw 12345678
   },
 );
 
+test("The doctor finds a file of tokens with which the node would not start", async () => {
+  configure('tokensFile = "missing"');
+  const { status, out } = await cairn("doctor node");
+  expect([status, out]).toEqual([1, expect.stringMatching(/critical.*http.tokensFile: .*missing/)]);
+});
+
 test("The directory's node and the node of CAIRN_URL do not get each other's token", async () => {
   const lock = acquireLock(join(root, "node"));
   onTestFinished(() => lock.release());
