@@ -1,6 +1,6 @@
 /** Helpers that create DOM elements. Data from the node is inserted as text or attribute values, never as markup. */
 import { indentJson } from "../../base/indentedJson.ts";
-import { buildPageRoute, toRequestUrl } from "./pageRoutes.ts";
+import { buildPageRoute } from "./pageRoutes.ts";
 
 export type Child = Node | string;
 
@@ -150,7 +150,9 @@ export function renderDefinitionList(entries: readonly (readonly [name: string, 
 
 /** Renders links to the API requests behind a view. */
 export function renderApiLinks(...requests: readonly string[]): HTMLElement {
-  const links = requests.map((request) => renderLink(toRequestUrl(request), createElement("code", "", request)));
+  const links = requests.map((request) =>
+    renderLink(buildPageRoute("json", request), createElement("code", "", request)),
+  );
   return createElement("p", "source faint", "As JSON: ", ...links);
 }
 

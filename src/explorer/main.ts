@@ -3,7 +3,8 @@
  * no framework and loads nothing from other servers, which a strict Content-Security-Policy enforces.
  */
 import { type PageAddress, buildPageRoute, parsePageRoute } from "./pageRoutes.ts";
-import { fetchJson, NodeError } from "./nodeApi.ts";
+import { fetchJson, NodeError, STATUS_TIMEOUT_MS } from "./nodeApi.ts";
+import { ensureSignedIn, updateSignOutButton } from "./access/signIn.ts";
 import { renderAccountsView, renderRequestsView } from "./application/accounts.ts";
 import { detectAccountsSupport } from "./application/authors.ts";
 import { renderCollectionsView } from "./application/collections.ts";
@@ -27,6 +28,7 @@ import { renderNetworkView } from "./network.ts";
 import { refreshLatestLists } from "./overview/latestBlocksAndTransactions.ts";
 import { refreshCharts, showStatus } from "./overview/overview.ts";
 import { renderProducersView } from "./producers.ts";
+import { renderJsonView } from "./rawAnswer.ts";
 import { renderSearchView } from "./search.ts";
 import { trackNavigation, switchHistoryEntry, restoreScrollAndFocus } from "./navigationHistory.ts";
 import { renderTransactionView } from "./transaction.ts";
@@ -41,8 +43,6 @@ const VIEW_INTERVAL_MS = 2_500;
  * health.
  */
 const HIDDEN_INTERVAL_MS = 10_000;
-/** Time limit of a status request, after which the node counts as unreachable, ms. */
-const STATUS_TIMEOUT_MS = 5_000;
 
 const VIEWS: Readonly<Record<string, (address: PageAddress) => Promise<View>>> = {
   keys: ({ query }) => renderKeysView(query),
@@ -60,6 +60,7 @@ const VIEWS: Readonly<Record<string, (address: PageAddress) => Promise<View>>> =
   block: ({ target }) => renderBlockView(target),
   tx: ({ target }) => renderTransactionView(target),
   find: ({ target }) => renderSearchView(target),
+  json: ({ target }) => renderJsonView(target),
 };
 
 /** The navigation tab that is highlighted for each detail view. */
@@ -72,6 +73,7 @@ let shouldRetry = false;
 let genesisChainId = "";
 
 async function refreshStatus(): Promise<void> {
+  updateSignOutButton();
   const status = await fetchJson("/v1/status", STATUS_TIMEOUT_MS);
   const [{ producers }, { peers }] = document.hidden
     ? [{ producers: [] }, { peers: [] }]
@@ -180,6 +182,8 @@ async function readGenesis(): Promise<void> {
 }
 
 async function start(): Promise<void> {
+  getPageElement("overview").hidden = true;
+  await ensureSignedIn();
   getPageElement("overview").hidden = location.hash.length > 2;
   trackNavigation();
   keepFocusWithin(getPageElement("main"));
@@ -192,7 +196,11 @@ async function start(): Promise<void> {
     if (error instanceof NodeError && error.isUnreachable) showNodeUnreachable();
     else showError(describeError(error));
   };
-  const status = (): Promise<void> => refreshStatus().catch(tell);
+  // When the token has ended, loading the page again drops the chain's data, and leads to the sign-in page.
+  const status = (): Promise<void> =>
+    refreshStatus().catch((error: unknown) =>
+      error instanceof NodeError && error.status === 401 ? location.reload() : tell(error),
+    );
   window.addEventListener("hashchange", () => void onNavigate());
   window.addEventListener("reload", () => void showView());
   // The status is loaded first, because views need the names of the producers.

@@ -7,6 +7,7 @@ import type { NodeStatus, PeerView, Problem, ProducerView } from "../api/node.ts
 import type { AnswerAt } from "../api/paths.ts";
 import type { TransactionAnswer } from "../api/transactions.ts";
 import { WEB_PLATFORM } from "../client/request/platform.ts";
+import { readToken } from "./access/storedToken.ts";
 import { toRequestUrl } from "./pageRoutes.ts";
 
 export type Status = NodeStatus;
@@ -45,6 +46,8 @@ export function getStaleReason(): string | null {
 
 /** Time limit of a request. A search of many blocks takes some seconds. */
 const TIMEOUT_MS = 30_000;
+/** Time limit of a status request, after which the node counts as unreachable, ms. */
+export const STATUS_TIMEOUT_MS = 5_000;
 
 /**
  * Sends a GET request to the node, and returns the JSON response.
@@ -73,16 +76,37 @@ export function postJson(request: string, json: unknown): Promise<unknown> {
 /** Earliest time for the page's next request, from the header `Retry-After`. */
 let notBefore = 0;
 
-/** Sends a request of the page, after the pause that an earlier response has asked for. */
+/** Sends a request of the page with the user's token, after the pause that an earlier response has asked for. */
 export async function fetchAfterPause(url: string, init: RequestInit = {}): Promise<Response> {
   while (Date.now() < notBefore) {
     await WEB_PLATFORM.sleep(notBefore - Date.now(), init.signal ?? undefined);
     init.signal?.throwIfAborted();
   }
-  const response = await fetch(url, init);
+  const response = await fetchWithToken(url, init, readToken());
   const pauseMs = response.ok ? undefined : parseRetryAfterMs(response.headers, Date.now());
   if (pauseMs !== undefined) notBefore = Math.max(notBefore, Date.now() + pauseMs);
   return response;
+}
+
+function fetchWithToken(url: string, init: RequestInit, token: string | undefined): Promise<Response> {
+  const headers = new Headers(init.headers);
+  if (token !== undefined) headers.set("authorization", `Bearer ${token}`);
+  // With credentials, the browser would answer a refusal with its own password dialog. Its cache would outlast signing out.
+  return fetch(url, { ...init, headers, credentials: "omit", ...(token !== undefined && { cache: "no-store" }) });
+}
+
+/** Whether the node refuses to be read with this token. A node that does not answer refuses nothing. */
+export async function isTokenRefused(token: string | undefined): Promise<boolean> {
+  const init = { signal: AbortSignal.timeout(STATUS_TIMEOUT_MS) };
+  const response = await fetchWithToken(toRequestUrl("/v1/status"), init, token).catch(() => undefined);
+  return response?.status === 401;
+}
+
+/** Returns the text of a response as it came, for a download. @throws if the node does not give it */
+export async function fetchText(request: string): Promise<string> {
+  const response = await fetchAfterPause(toRequestUrl(request));
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  return response.text();
 }
 
 async function send(request: string, init: RequestInit): Promise<unknown> {

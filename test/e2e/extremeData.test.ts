@@ -14,7 +14,7 @@ import { buildEntryRoute } from "../../src/explorer/application/values.ts";
 import { buildKeyRoute } from "../../src/explorer/operations.ts";
 import { readExport } from "../../src/inspect/exportChain.ts";
 import { SeededRandom } from "../../tools/sim/world/seededRandom.ts";
-import { CHROMIUM, openBrowser } from "../explorer/browser.ts";
+import { CHROMIUM, openBrowser, signIn } from "../explorer/browser.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { POSTGRES, PostgresServer } from "../fixtures/postgres.ts";
 import { makeExtremeChain, readGenesis, type Sent } from "../readers/extremeChain.ts";
@@ -205,6 +205,7 @@ describe.each(["notes", "kv"] as const)("On an extreme chain of the application 
     const browser = await openBrowser();
     onTestFinished(() => browser.close());
     const page = await browser.newPage();
+    await signIn(page, url);
     const show = async (address: string, maxLength = OUTPUT_MAX): Promise<string> => {
       await page.evaluate(
         `document.getElementById("shown").replaceChildren(); location.hash = ${JSON.stringify(address)}`,

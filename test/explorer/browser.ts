@@ -1,6 +1,7 @@
 /** Chromium without a window, for tests of web pages. */
 import { existsSync } from "node:fs";
 import { type Browser, chromium, type Page } from "playwright-core";
+import { formatExplorerLink } from "../../src/cli/operate/explorerLink.ts";
 
 /** Path of Chromium; undefined if it is not installed. Then tests that need it are skipped. */
 export const CHROMIUM = [process.env["CHROMIUM"], "/usr/bin/chromium"].find(
@@ -20,6 +21,13 @@ export function openBrowser(): Promise<Browser> {
   if (CHROMIUM === undefined) throw new Error(WITHOUT_CHROMIUM);
   const args = ["--no-sandbox", "--disable-gpu", `--disable-features=${DISABLED_BY_PLAYWRIGHT},${COSTLY_FEATURES}`];
   return chromium.launch({ executablePath: CHROMIUM, headless: true, args });
+}
+
+/** Signs a page in to the explorer of a node that this user runs, and leaves the page blank. */
+export async function signIn(page: Page, url: string): Promise<void> {
+  await page.goto(formatExplorerLink(url));
+  await page.locator("#chain:not(:empty)").waitFor({ state: "attached" });
+  await page.goto("about:blank");
 }
 
 /** Gives a page a virtual authenticator for passkeys, whose owner always agrees. */

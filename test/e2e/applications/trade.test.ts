@@ -9,7 +9,7 @@ import { readPacked } from "../../../src/runtime/loading/packedFile.ts";
 import { CairnClient } from "../../../src/client/index.ts";
 import type { Sealed } from "../../../src/client/sealed/index.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
-import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { CHROMIUM, openBrowser, signIn } from "../../explorer/browser.ts";
 import { runBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { copyTradeProject } from "../../fixtures/tradeProject.ts";
@@ -124,6 +124,7 @@ async function followExplorerGuide(page: Page, url: string): Promise<void> {
     };
     await vi.waitFor(check, 60_000);
   };
+  await signIn(page, url);
   await page.goto(`${url}/#/find/wheat`);
   await page.getByRole("link", { name: "seller/wheat" }).click();
   await showsNextBlock();

@@ -6,7 +6,7 @@ import Database from "better-sqlite3";
 import { expect, onTestFinished, test } from "vitest";
 import { type ApplicationClient, CairnClient, newSigner } from "../../../src/client/index.ts";
 import { CAIRN, NetworkProcesses } from "../../../tools/network/processes.ts";
-import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { CHROMIUM, openBrowser, signIn } from "../../explorer/browser.ts";
 import { runBuilt } from "../../fixtures/builtPackage.ts";
 import { POSTGRES, PostgresServer } from "../../fixtures/postgres.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -121,6 +121,7 @@ test.for([
     const browser = await openBrowser();
     onTestFinished(() => browser.close());
     const page = await browser.newPage();
+    await signIn(page, url);
     await page.goto(`${url}/#/tx/${opened.id}`);
     expect(await page.innerText("h2.outcome:not(.good)")).toBe("sell was only requested here, and was executed later");
     await page.click(`main a[href="#/tx/${last.id}"]`);
@@ -201,6 +202,7 @@ test("With the option inbox, tools show previews, the outcome of each approval, 
   const browser = await openBrowser();
   onTestFinished(() => browser.close());
   const page = await browser.newPage();
+  await signIn(page, url);
   await page.goto(`${url}/#/tx/${list.id}`);
   expect(await page.innerText("h2.outcome.bad")).toBe("1 of the approvals changed nothing");
   await page.click('main a:has-text("good")');

@@ -17,10 +17,12 @@ import { toTransactionContentJson } from "../../../src/http/json/blockJson.ts";
 import { toReceiptJson } from "../../../src/http/json/receiptJson.ts";
 import { KV_FORM } from "../../../src/kv/kvJson.ts";
 import type { BlockView } from "../../../src/node/reads/types.ts";
+import { formatExplorerLink } from "../../../src/cli/operate/explorerLink.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 import { readStaticFile, PAGE_FILES, PAGE_HEADERS } from "../../../src/http/routes/explorerRoutes.ts";
 import { chainGenesis, makeChain, SMALL_CHAIN } from "../../fixtures/makeChain.ts";
 import { NetworkProcesses } from "../../../tools/network/processes.ts";
-import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
+import { CHROMIUM, openBrowser, signIn, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { type Forgery, ServedChain } from "../../fixtures/byzantineServer.ts";
 import { FakeNode } from "../../http/fakeNode.ts";
@@ -83,7 +85,7 @@ describe.skipIf(CHROMIUM === undefined)(
         await network.awaitLeader();
         const url = network.nodes[0]?.url as string;
         const put = async (key: string, value: string) => {
-          const answer = await fetch(`${url}/v1/transactions?wait=irreversible`, {
+          const answer = await fetchAsOwner(`${url}/v1/transactions?wait=irreversible`, {
             method: "POST",
             headers: { "content-type": "application/json" },
             body: JSON.stringify({ put: { key, value } }),
@@ -91,7 +93,7 @@ describe.skipIf(CHROMIUM === undefined)(
           return (await answer.json()) as { readonly id: string; readonly height: number };
         };
         const { id, height } = await put(KEY, VALUE);
-        const { page, wrong, asked } = await open(url);
+        const { page, wrong, asked } = await open(formatExplorerLink(url));
         await page.locator("#status .good", { hasText: "synced" }).waitFor();
         await expect.poll(() => page.locator("#status").innerText()).toMatch(new RegExp(`${engine}\\s+view`));
         await expect.poll(() => page.locator("#producers tr").count()).toBe(producers);
@@ -129,7 +131,9 @@ describe.skipIf(CHROMIUM === undefined)(
         await page.locator("#shown tbody tr").nth(1).waitFor();
         await page.getByLabel("key prefix").fill("<img");
         await page.locator("#shown .foot", { hasText: /^1 key,/ }).waitFor();
-        const { page: shared } = await open(page.url());
+        const { page: shared } = await open("about:blank");
+        await signIn(shared, url);
+        await shared.goto(page.url());
         await shared.locator("#shown td a", { hasText: KEY }).click();
         await shared.locator("#shown h2", { hasText: KEY }).waitFor();
         await expect.poll(() => shared.locator("#shown tbody").innerText()).toContain(VALUE);

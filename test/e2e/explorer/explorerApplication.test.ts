@@ -8,7 +8,7 @@ import { accounts, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
 import { application, collection, fail } from "../../../src/application/index.ts";
 import { newSigner } from "../../../src/client/index.ts";
 import { expectAccessible } from "../../explorer/accessibility.ts";
-import { CHROMIUM, openBrowser, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
+import { CHROMIUM, openBrowser, signIn, WITHOUT_CHROMIUM } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 
@@ -64,6 +64,7 @@ describe.skipIf(CHROMIUM === undefined)(
     beforeAll(async () => {
       [browser, node] = await Promise.all([openBrowser(), startSoleNode(join(scratchDirectory(), "node"), lots)]);
       page = await browser.newPage({ timezoneId: "Asia/Tokyo" });
+      await signIn(page, node.url);
       const as = (signer: typeof ann) => node.client.for<typeof lots>("lots", { signer }).submit;
       await as(ann).give({ lot: "wheat", owner: "north", size: 20 });
       await as(ann).give({ lot: "rye", owner: MARKUP, size: 3 });

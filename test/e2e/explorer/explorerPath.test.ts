@@ -19,11 +19,11 @@ it.skipIf(CHROMIUM === undefined)(
     const transaction = encodeTransaction({ payload, nonce: new Uint8Array(16), expiresAt: NOW });
     const { id } = node.add(transaction);
     node.finalize();
-    const server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT, token: undefined });
+    const server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT, token: "secret" });
     const strays: string[] = [];
     const proxy = createServer((asked, reply) => {
       const { url = "", method, headers } = asked;
-      if (!url.startsWith("/cairn/")) {
+      if (!url.startsWith("/cairn/") && !url.startsWith("/other/")) {
         strays.push(url);
         return void reply.writeHead(404).end();
       }
@@ -36,18 +36,19 @@ it.skipIf(CHROMIUM === undefined)(
     try {
       const page = await browser.newPage();
       const start = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/cairn/`;
-      await page.goto(start);
+      await page.goto(`${start}#token=secret`);
       await page.locator('#blocks a[href="#/block/1"]').waitFor();
+      expect(page.url()).toBe(start);
       node.add();
       node.finalize();
       await page.locator('#blocks a[href="#/block/2"]').waitFor();
       for (const view of ["keys", "transactions", "producers", "network", "forks", `block/${id}`]) {
         await page.goto(`${start}#/${view}`);
-        const source = page.locator("#shown .source a").first();
-        await source.waitFor();
-        const json = await page.request.get(new URL((await source.getAttribute("href")) ?? "", start).href);
-        expect([view, json.status()]).toEqual([view, 200]);
+        await page.locator("#shown .source a").first().click();
+        await page.locator("#shown pre", { hasText: "{" }).waitFor();
       }
+      await page.goto(`${start}#/json/${encodeURIComponent("/v1/../../elsewhere")}`);
+      await page.getByText("is not a route of the node").waitFor();
       await page.goto(`${start}#/tx/${toHex(computeTransactionId(transaction))}`);
       await page.locator("#verify button").click();
       const genesis = page.locator('#steps [data-check="genesis"]');
@@ -61,6 +62,9 @@ it.skipIf(CHROMIUM === undefined)(
         await page.waitForURL(start + path);
         await page.goBack();
       }
+      // The node under another path does not get this one's token.
+      await page.goto(start.replace("/cairn/", "/other/"));
+      await page.getByRole("heading", { name: "Sign in" }).waitFor();
       expect(strays.filter((url) => url !== "/favicon.ico")).toEqual([]);
     } finally {
       await browser.close();

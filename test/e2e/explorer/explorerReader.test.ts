@@ -23,7 +23,7 @@ describe.skipIf(CHROMIUM === undefined)(
     beforeAll(async () => {
       browser = await openBrowser();
       node = new FakeNode();
-      server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT, token: undefined });
+      server = await startHttp(node, { host: "127.0.0.1", port: 0, log: SILENT, token: undefined, isOpen: true });
     });
     afterAll(async () => {
       await browser.close();

@@ -32,7 +32,7 @@ describe.skipIf(CHROMIUM === undefined)(
     const servers: HttpServer[] = [];
 
     const serve = async (served: FakeNode): Promise<HttpServer> => {
-      const made = await startHttp(served, { host: "127.0.0.1", port: 0, log: SILENT, token: undefined });
+      const made = await startHttp(served, { host: "127.0.0.1", port: 0, log: SILENT, token: undefined, isOpen: true });
       servers.push(made);
       return made;
     };

@@ -6,7 +6,7 @@ import { scheduledRoute } from "../../../src/api/collections.ts";
 import { application, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
 import { callRoute } from "../../../src/client/callRoute.ts";
 import { expectAccessible } from "../../explorer/accessibility.ts";
-import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { CHROMIUM, openBrowser, signIn } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
 
@@ -100,6 +100,7 @@ test.skipIf(CHROMIUM === undefined)(
     await Promise.all([submit.plan(1), submit.begin("june")]);
     await eventually(() => api.status().scheduled?.failed).toBe(2);
     const page = await browser.newPage();
+    await signIn(page, url);
     await page.goto(url);
     await page.locator("#views").getByText("Scheduled").click();
     await eventually(() => page.locator("#shown tbody").allInnerTexts()).toEqual([

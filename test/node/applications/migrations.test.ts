@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { LightClient } from "../../../src/client/light/index.ts";
 import { followChain } from "../../../src/follow/follow.ts";
 import { openSqlite } from "../../../src/follow/sqlite.ts";
-import { CHROMIUM, openBrowser } from "../../explorer/browser.ts";
+import { CHROMIUM, openBrowser, signIn } from "../../explorer/browser.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 import { BILLS, euros, startPausedMigration } from "./pausedMigration.ts";
@@ -21,6 +21,7 @@ async function checkExplorer({ url }: SoleNode): Promise<void> {
   const browser = await openBrowser();
   onTestFinished(() => browser.close());
   const page = await browser.newPage();
+  await signIn(page, url);
   await page.goto(`${url}/#/collections/bills?reverse=true`);
   await page.getByText("Save as CSV").click();
   await eventually(() => page.locator("#shown").innerText()).toMatch(
