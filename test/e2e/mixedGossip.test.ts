@@ -3,6 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 import { CAIRN, poll, runProgram } from "../../tools/network/processes.ts";
 import { previousRelease, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
@@ -11,7 +12,7 @@ import { makeWith, producersOf } from "../soak/upgrade.ts";
 
 const withinMs = 120_000;
 
-const get = async ({ url }, path: string) => (await fetch(`${url}${path}`)).json();
+const get = async ({ url }, path: string) => (await fetchAsOwner(`${url}${path}`)).json();
 const until = (what: string, holds: () => Promise<boolean>) =>
   poll(what, withinMs, async () => (await holds()) || undefined);
 
@@ -61,7 +62,7 @@ test(
         expect(proposals.at(-1)).toMatchObject({ id, state: "accepted", transaction: { byNode: true } });
       }
     }
-    const metrics = await (await fetch(`${today.url}/metrics`)).text();
+    const metrics = await (await fetchAsOwner(`${today.url}/metrics`)).text();
     expect(metrics).toMatch(/"refusedMessage"\} 0/);
     expect(metrics).not.toMatch(/"(undecodable|badSignature|unrequested)"\} [1-9]/);
   },

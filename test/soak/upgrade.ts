@@ -6,6 +6,7 @@ import { RULES_VERSION } from "../../chain/versions.ts";
 import type { Nodes, Producers } from "../../src/api/node.ts";
 import { LightClient } from "../../src/client/light/index.ts";
 import { RELEASE } from "../../src/node/release.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 import { CAIRN, NetworkProcesses, type NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
 import { blocksOf, commandsOf, readGuide } from "../e2e/guides/page.ts";
 import { PREVIOUS, previousRelease, whyNoPreviousRelease } from "../fixtures/previousRelease.ts";
@@ -39,7 +40,7 @@ export async function makeWith(
 }
 
 export async function producersOf({ url }: NodeProcess): Promise<Producers> {
-  return (await (await fetch(`${url}/v1/producers`)).json()) as Producers;
+  return (await (await fetchAsOwner(`${url}/v1/producers`)).json()) as Producers;
 }
 
 /** Returns the commands of the guide, and of the three sections to which it leads. Throws if no soak types one of them. */
@@ -219,7 +220,8 @@ async function expectFollowing({ process: old }: Machine, { process: upgraded }:
 /** Waits until the new node lists the release and the rules of every node, and an old node lists the new node's build. */
 async function expectReleases(network: NetworkProcesses, { process: asked }: Machine): Promise<void> {
   const { version: build } = (await asked.fetchStatus()).node;
-  const nodesAt = async ({ url }: NodeProcess) => ((await (await fetch(`${url}/v1/nodes`)).json()) as Nodes).nodes;
+  const nodesAt = async ({ url }: NodeProcess) =>
+    ((await (await fetchAsOwner(`${url}/v1/nodes`)).json()) as Nodes).nodes;
   const old = network.nodes.find((node) => node !== asked) as NodeProcess;
   const { version: oldBuild } = (await old.fetchStatus()).node;
   assert.ok(oldBuild.startsWith(`${PREVIOUS.release}+`) && oldBuild !== build, `${oldBuild} is the previous release`);

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { readPacked } from "../../src/runtime/loading/packedFile.ts";
 import { CairnClient, signerOf } from "../../src/client/index.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 import { CAIRN, NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { movePorts, unpack } from "../stored/make.ts";
@@ -83,7 +84,7 @@ async function followGuide(machines, packed, done): Promise<void> {
   await decide(isolate);
   assert.equal(readPacked(join(first.home, "next.cairn")).value.isIsolated, true);
   for (const { process: node } of machines) {
-    const versions = async () => (await (await fetch(`${node.url}/v1/producers`)).json()).versions;
+    const versions = async () => (await (await fetchAsOwner(`${node.url}/v1/producers`)).json()).versions;
     await poll("the next version", withinMs, async () => (await versions()).application === 3 || undefined);
   }
   await done("isolated code");
