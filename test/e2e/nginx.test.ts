@@ -72,7 +72,8 @@ function address() {
 }
 
 async function ask(path: string, options: Asked = {}, body = ""): Promise<IncomingMessage> {
-  const asking = request({ ...address(), path, ...options, headers: { host: NAME, ...options.headers } });
+  const headers = { host: NAME, authorization: "Bearer s", ...options.headers };
+  const asking = request({ ...address(), path, ...options, headers });
   asking.end(body);
   const [response] = (await once(asking, "response")) as [IncomingMessage];
   return response;
@@ -83,8 +84,14 @@ test.skipIf(!isThere)("nginx passes requests and answers on, with large bodies a
   const body = JSON.stringify({ put: { key: "a", value: "b" } }).padEnd(1_300_000);
   const post = (headers: Record<string, string>) =>
     ask("/v1/transactions", { method: "POST", headers: { ...JSON_HEADERS, ...headers } }, body);
-  expect((await post({})).statusCode).toBe(401);
+  expect((await post({ authorization: "" })).statusCode).toBe(401);
   expect((await post({ authorization: "Bearer s" })).statusCode).toBe(200);
+});
+
+test.skipIf(!isThere)("A visitor without a token gets the probes and the sign-in page, and no data", async () => {
+  const visit = async (path: string) => (await ask(path, { headers: { authorization: "" } })).resume().statusCode;
+  for (const path of ["/health/live", "/", "/explorer/explorer.js"]) expect(await visit(path), path).toBe(200);
+  for (const path of ["/v1/status", "/v1/snapshot", "/metrics"]) expect(await visit(path), path).toBe(401);
 });
 
 test.skipIf(!isThere)("nginx passes submissions and their lines on while the long request lasts", async () => {

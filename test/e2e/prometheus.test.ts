@@ -8,7 +8,6 @@ import { poll, withNetwork } from "../../tools/network/processes.ts";
 import { ALERTS, dashboardQueries } from "../fixtures/monitoring.ts";
 import { reservePorts } from "../fixtures/resources.ts";
 import { blocksOf, readGuide } from "./guides/page.ts";
-import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const PORT = await reservePorts();
 const isThere = spawnSync("promtool", ["--version"]).status === 0;
@@ -28,13 +27,15 @@ interface Answer {
 
 test.skipIf(!isThere)("every panel of the dashboard has something to show", async () => {
   await withNetwork({ producers: 2, followers: 0, basePort: await reservePorts() }, async (network) => {
-    await network.startAll();
+    const secret = "5f0c81d2ae";
+    await network.startAll(["--set", `http.tokens=prometheus read ${secret}`]);
     const dir = join(network.nodes[0]!.node.dir, "..", "prometheus");
     mkdirSync(dir);
     const target = new URL(network.nodes[0]!.url).host;
     const { text = "" } = blocksOf(readGuide("monitoring")).find(({ language }) => language === "yaml") ?? {};
     const config = text.replace(/targets: \[.*\]/, `targets: ["${target}"]`);
     writeFileSync(join(dir, "prometheus.yml"), `global: { scrape_interval: 1s, evaluation_interval: 1s }\n${config}`);
+    writeFileSync(join(dir, "cairn.token"), `${secret}\n`);
     copyFileSync(ALERTS, join(dir, "alerts.yml"));
     const listen = ["--web.listen-address", `127.0.0.1:${PORT}`, "--storage.tsdb.path", join(dir, "data")];
     const prometheus = spawn("prometheus", ["--config.file", join(dir, "prometheus.yml"), ...listen], {
@@ -44,7 +45,7 @@ test.skipIf(!isThere)("every panel of the dashboard has something to show", asyn
       for (const { title, query } of dashboardQueries()) {
         const answered = await poll(title, 60_000, async () => {
           const url = `http://127.0.0.1:${PORT}/api/v1/query?query=${encodeURIComponent(query)}`;
-          const response = await fetchAsOwner(url).catch(() => undefined);
+          const response = await fetch(url).catch(() => undefined);
           if (response === undefined || response.status === 503) return undefined; // it starts
           const answer = (await response.json()) as Answer;
           return answer.status === "error" || answer.data.result.length > 0 ? answer : undefined;
