@@ -34,6 +34,7 @@ export function addCommands(program: Command) {
       "producer to remove: its name, its key or the first 8 digits of the key; may be repeated",
       collectRepeatedOption,
     )
+    .option("--keep-access", "remove a producer although another one admits it as a follower, which it stays")
     .option("--keep-accounts", "remove a producer although an organisation of its name has accounts, which stay")
     .option("--replace <old=new>", "OLD as in --remove, NEW as in --add; may be repeated", collectRepeatedOption)
     .option("--rename <producer=name>", "give a producer another name; may be repeated", collectRepeatedOption)

@@ -6,19 +6,19 @@ import { type CairnClient, ClientError } from "../../client/index.ts";
 import type { RequestedChanges } from "../../governance/buildProposal.ts";
 import { findAccessChanges } from "../../governance/proposalImpact.ts";
 import type { NodeContext } from "../../governance/proposalSafetyChecks.ts";
-import { toPrintable } from "../../system/displayText.ts";
+import { formatNameOrKey, toPrintable } from "../../system/displayText.ts";
 import { Failure } from "../../system/failure.ts";
 import { computeProposalDiff } from "./formatProposals.ts";
 
 const KEEP_REMEDY = "To remove only the node, add --keep-accounts";
 
 /**
- * Drafts a proposal that also bars each leaving key which an admission would keep connected. Throws a Failure if an
- * organisation with accounts has the name of a leaving producer.
+ * Drafts a proposal that also bars each replaced key which an admission would keep connected. Throws a Failure if a
+ * removed producer would keep its access or its accounts, unless that is wanted.
  */
 export async function buildCompleteRemoval(
   build: (wanted: RequestedChanges) => ProducerProposal,
-  wanted: RequestedChanges & { readonly keepAccounts?: boolean },
+  wanted: RequestedChanges & { readonly keepAccounts?: boolean; readonly keepAccess?: boolean },
   { client, now }: Pick<NodeContext, "client" | "now">,
 ): Promise<ProducerProposal> {
   const draft = build(wanted);
@@ -26,8 +26,16 @@ export async function buildCompleteRemoval(
   if (difference === undefined) return draft;
   const names = difference.leaves.map(({ name }) => name);
   if (names.length > 0 && wanted.keepAccounts !== true) await requireNoOrganisation(names, client);
-  if (!(draft.private ?? now.terms.private) || now.versions.rules < CLAUSE_RULES) return draft;
+  if (!(draft.private ?? now.terms.private) || wanted.keepAccess === true) return draft;
   const { keepAccess = [] } = (await findAccessChanges(draft, difference, { client, dir: undefined })) ?? {};
+  const canBar = now.versions.rules >= CLAUSE_RULES;
+  const removed = keepAccess.find(({ key }) => difference.leaves.some((each) => each.key === key));
+  if (removed !== undefined) {
+    const why = `${formatNameOrKey(removed)} could still read and write, as a follower of ${removed.admittedBy.join(", ")}`;
+    const remedy = canBar ? `add --bar ${removed.key}` : `these run: cairn followers revoke DIR ${removed.key}`;
+    throw new Failure("refused", `${toPrintable(why)}\nTo end that, ${remedy}\nTo allow it, add --keep-access`);
+  }
+  if (!canBar) return draft;
   return build({ ...wanted, bar: [...(wanted.bar ?? []), ...keepAccess.map(({ key }) => key)] });
 }
 

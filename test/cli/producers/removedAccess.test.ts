@@ -28,7 +28,7 @@ async function start(name: string) {
   return { api: node.api, url: http.url, key: key.publicKey };
 }
 
-test("A removal also bars a key that a remaining producer admits as a follower", async () => {
+test("A removal is refused while a remaining producer admits the key as a follower, and its remedy ends that access", async () => {
   for (const [index, name] of ["north", "east"].entries())
     await cairn(`member ${name} --address 127.0.0.1:${port + 10 * index}`);
   await cairn("found north/north.member.json east/east.member.json --name pair --engine raft");
@@ -42,7 +42,15 @@ test("A removal also bars a key that a remaining producer admits as a follower",
     .poll(async () => (await answerOf(["followers", "revoke", "east", "guest"], root)).err, WAIT)
     .toContain(`cairn producers propose east --bar ${guest}`);
 
-  const { out, err } = await cairn("producers propose north east --remove east --force");
+  const remove = "producers propose north east --remove east --force";
+  expect(await answerOf(remove.split(" "), root)).toMatchObject({
+    status: 1,
+    err: expect.stringContaining(`--bar ${east.key}`),
+  });
+  const keeping = await cairn(`${remove.replace(" east", "")} --keep-access --out keeping.json`);
+  expect(keeping.out).toMatch(/keeps access +east \(\w{12}\), as a follower admitted by north/);
+
+  const { out, err } = await cairn(`${remove} --bar ${east.key}`);
   expect(out).toMatch("barred");
   expect(out + err).not.toMatch(/keeps access|still read/);
   await cairn(`kv put barred 1 --url ${north.url}`);

@@ -237,7 +237,7 @@ async function promoteFollower(): Promise<void> {
       .admissions()
       .map(({ name }) => name);
   const add = () => cairn(`producers propose second --add ${keyOf("friend")},friend,${addressOf("friend")}`);
-  const remove = () => cairn("producers propose second friend --remove friend");
+  const remove = () => cairn("producers propose second friend --remove friend --keep-access");
   const isEndSigned = (): boolean => {
     const [inFile, lists] = [readFollowerDecisions(join(root, "second")), readFollowerLists(join(root, "second"))];
     const endedAt = inFile.value.find(({ key }) => key === keyOf("friend")).at + 1;
