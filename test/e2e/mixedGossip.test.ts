@@ -55,7 +55,7 @@ test(
       await until("the file arrives", async () => (await get(to, `/v1/code/${code}`)).text === text);
       const { id, state } = (await get(to, "/v1/proposals")).proposals.at(-1);
       expect(state).toBe("open");
-      await producersAt(to, "approve", id);
+      await producersAt(to, "approve", id, "--yes");
       for (const node of [from, to]) {
         await until("the code is in force", async () => (await producersOf(node)).terms.code === code);
         const { proposals } = await get(node, "/v1/proposals");

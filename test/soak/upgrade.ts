@@ -143,7 +143,7 @@ async function followGuide(machines: readonly Machine[], scene: Scene, options: 
   };
   /** The first producer proposes, and the others approve until the change is in force. */
   const decide = async (proposal: readonly string[], flag: string, isInForce: RegExp): Promise<void> => {
-    const withFlag = (lines: readonly string[]): string[] => lines.map((line) => `${line} ${flag}`);
+    const withFlag = (lines: readonly string[]): string[] => lines.map((line) => `${line} --yes ${flag}`);
     let said = await first.type(withFlag(proposal));
     const ID = /producers approve ([0-9a-f]+)/.exec(said)?.[1] ?? assert.fail(`No id in: ${said}`);
     for (const approver of upgraded.filter((each) => each.isProducer && each !== first))
