@@ -2,7 +2,8 @@ import { defineConfig } from "vite";
 
 // `npm run dev` sets CAIRN_URL. Every visitor of the page can read PUBLIC_TOKEN.
 const { CAIRN_URL, PUBLIC_TOKEN } = process.env;
-if (!CAIRN_URL) throw new Error("set CAIRN_URL to the URL of your company's node; others may follow after commas");
+if (!CAIRN_URL)
+  throw new Error("set CAIRN_URL to the URL of your company's node; its other nodes may follow after commas");
 
 export default defineConfig({
   root: "web",

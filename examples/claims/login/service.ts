@@ -26,13 +26,14 @@ const settings = z
     PSEUDONYM_SECRET: z.string().min(32),
     CAIRN_KEY: z.string(),
     CAIRN_URL: z.url(),
-    CAIRN_TOKEN: z.string().optional(),
+    // Each clerk gets this token. It has a name of its own, since CAIRN_TOKEN may hold the token of an operator.
+    CLERK_TOKEN: z.string().min(1),
   })
   .parse(process.env);
 
 const signer = readNodeKey(settings.CAIRN_KEY);
 if (!signer.ok) throw new Error(signer.error.message);
-const node = { url: settings.CAIRN_URL, token: settings.CAIRN_TOKEN };
+const node = { url: settings.CAIRN_URL, token: settings.CLERK_TOKEN };
 const app = new CairnClient(node.url, { token: node.token }).for<typeof claims>("claims", { signer: signer.value });
 
 const page = new URL("/", settings.PAGE_URL);

@@ -20,6 +20,7 @@ import { copyInvoicesProject, foundCompanies } from "./invoicesProject.ts";
 
 const PORT = await reservePorts();
 const PAGE_URL = `http://127.0.0.1:${PORT + 5}`;
+const PUBLIC_TOKEN = "5f0c81d2ae";
 const TEST_MS = 400_000;
 const PATIENTLY = { timeout: 90_000, interval: 250 };
 const PDF = Buffer.concat([Buffer.from("%PDF-1.7\n"), randomBytes(70_000)]);
@@ -36,7 +37,7 @@ const connect = (index: number, person: string) =>
   });
 
 function startNodes(): Promise<unknown> {
-  const flags = ["--set", `http.origins=${PAGE_URL}`, "--set"];
+  const flags = ["--set", `http.origins=${PAGE_URL}`, "--set", `http.tokens=page write ${PUBLIC_TOKEN}`, "--set"];
   return Promise.all(
     consortium.nodes.map((each) => each.start([...flags, `documents.organisations=${each.node.name}`])),
   );
@@ -148,7 +149,7 @@ describe("On three nodes", () => {
   if (CHROMIUM !== undefined)
     step("In the page, people open a PDF, approve several invoices, and issue one", async (onStepFinished) => {
       const { url } = consortium.nodes[1];
-      await run(locateTool("vite"), ["build"], { CAIRN_URL: url });
+      await run(locateTool("vite"), ["build"], { CAIRN_URL: url, PUBLIC_TOKEN });
       await startProgram(
         [locateTool("vite"), "preview", "--host", "127.0.0.1", "--port", `${PORT + 5}`],
         url,

@@ -19,6 +19,9 @@ const BASE_PORT = await reservePorts();
 const NODE_URL = `http://127.0.0.1:${BASE_PORT + 1}`;
 const PAGE_URL = `http://localhost:${BASE_PORT + 5}`;
 const ISSUER = `http://127.0.0.1:${BASE_PORT + 6}`;
+const CLERK_TOKEN = "5f0c81d2ae";
+/** A node for development that has a token refuses requests without one, as a real node does. */
+const CLOSED = { CAIRN_HTTP_TOKENS: `clerks write ${CLERK_TOKEN}` };
 const project = scratchDirectory();
 
 function copyProject(): void {
@@ -98,7 +101,8 @@ test.skipIf(CHROMIUM === undefined)(
   async () => {
     copyProject();
     const tokens = await startProvider();
-    const node = await start([CAIRN, "dev", "--base-port", `${BASE_PORT}`]);
+    const node = await start([CAIRN, "dev", "--base-port", `${BASE_PORT}`], CLOSED);
+    expect((await fetch(`${NODE_URL}/v1/status`)).status).toBe(401);
     const readKey = (name: string) => readNodeKey(join(project, `${name}.key`)).value;
     const admins = ["ann", "bob"].map((name) => new CairnClient(NODE_URL).for("claims", { signer: readKey(name) }));
     for (const { submit } of admins)
@@ -112,6 +116,7 @@ test.skipIf(CHROMIUM === undefined)(
       PSEUDONYM_SECRET: "s".repeat(32),
       CAIRN_KEY: "login.key",
       CAIRN_URL: NODE_URL,
+      CLERK_TOKEN,
     };
     const service = await start(["login/service.ts"], settings);
     const browser = await openBrowser();

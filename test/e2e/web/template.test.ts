@@ -2,7 +2,7 @@
 // @module-tag release
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Browser, Page } from "playwright-core";
@@ -18,6 +18,9 @@ const NODE_URL = `http://127.0.0.1:${BASE_PORT + 1}`;
 const PAGE_URL = `http://localhost:${BASE_PORT + 5}`;
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
 const PATH = join(REPOSITORY, "node_modules", ".bin") + delimiter + process.env["PATH"];
+const PUBLIC_TOKEN = "5f0c81d2ae";
+/** A node for development that has a token refuses requests without one, as a real node does. */
+const CLOSED = { CAIRN_HTTP_TOKENS: `page write ${PUBLIC_TOKEN}`, PUBLIC_TOKEN };
 const root = scratchDirectory();
 const project = join(root, "web");
 const read = (file: string): string => readFileSync(join(project, file), "utf8");
@@ -72,10 +75,10 @@ test("Every template passes its check of types, which knows results and live ans
 });
 
 test.skipIf(CHROMIUM === undefined)(
-  "A person signs in, posts, sees a live list and checks a proof",
+  "A person signs in, posts, sees a live list and checks a proof, at a node that needs the page's token",
   async () => {
     const args = [CAIRN, ...scripts.dev.split(" ").slice(1), "--base-port", `${BASE_PORT}`];
-    const running = (dev = spawn(process.execPath, args, { cwd: project, env: { ...process.env, PATH } }));
+    const running = (dev = spawn(process.execPath, args, { cwd: project, env: { ...process.env, PATH, ...CLOSED } }));
     let said = "";
     for (const stream of [running.stdout, running.stderr]) stream.on("data", (chunk) => (said += chunk));
     browser = await openBrowser();
@@ -89,7 +92,10 @@ test.skipIf(CHROMIUM === undefined)(
     const notice = (tab: Page, text: string) => tab.locator("li", { hasText: text });
     for (const tab of tabs) await tab.goto(PAGE_URL);
     await notice(first, "second window").waitFor();
-    expect((await fetch(`${PAGE_URL}/@fs${project}/ann.key`)).status).toBe(403);
+    expect((await fetch(`${NODE_URL}/v1/status`)).status).toBe(401);
+    const secrets = ["ann.key", ...globSync(".cairn/**/local.token", { cwd: project })];
+    const statuses = secrets.map(async (file) => (await fetch(`${PAGE_URL}/@fs${project}/${file}`)).status);
+    expect(await Promise.all(statuses)).toEqual([403, 403]);
 
     await Promise.all(tabs.map((tab) => tab.getByRole("button", { name: "Sign in" }).click()));
     const [command = "", ofSecond] = await Promise.all(
@@ -186,7 +192,7 @@ function clientInPage(keyFile: string): string {
       ann,
       refusals,
       isKept: await cairn.hasBrowserSigner("ann"),
-      long: (await new cairn.CairnClient("${NODE_URL}").for("board").query.current({ ids })).length,
+      long: (await new cairn.CairnClient("${NODE_URL}", { token: "${PUBLIC_TOKEN}" }).for("board").query.current({ ids })).length,
     };
   })()`;
 }
