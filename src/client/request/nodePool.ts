@@ -162,10 +162,6 @@ export class NodePool {
     this.#preferred = this.all.indexOf(node);
   }
 
-  preferFirstNode(): void {
-    this.#preferred = 0;
-  }
-
   onFailure(node: PooledNode): void {
     node.breaker.onFailure();
     this.preferNextNode(node);
