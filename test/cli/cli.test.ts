@@ -407,8 +407,8 @@ describe("Commands that ask a node", () => {
       0,
       expect.objectContaining({ status: "irreversible", height: 5 }),
     ]);
-    const refused = await cairn(["kv", "put", "a", "b", ...url]);
-    expect([refused.status, refused.err]).toEqual([1, expect.stringMatching(/401 UNAUTHORIZED.*CAIRN_TOKEN/)]);
+    const refused = await cairn(["kv", "put", "a", "b", ...url, "--token", "wrong"]);
+    expect([refused.status, refused.err]).toEqual([1, expect.stringMatching(/401 UNAUTHORIZED.*--token-file/)]);
   });
 
   test("tx submit takes one transaction or many lines, and submits nothing if a line is wrong", async () => {

@@ -9,6 +9,7 @@ import { CairnClient, ClientError } from "../../src/client/index.ts";
 import { describeDoneCall, UNPROVEN_TEXT, UNTOLD_TEXT } from "../../src/client/submit/outcome.ts";
 import { reserveAddress } from "../fixtures/resources.ts";
 import { openBank, toToken } from "./fixture.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 const { dir, node, keys, app, head, callers, start } = await openBank();
 const balanceOf = (of: string) => app.query.balance({ of }, { linearizable: true });
@@ -85,7 +86,7 @@ test.each([
   submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", { id, height }));
   const get = vi.spyOn(CairnClient.prototype, "get");
   get.mockImplementation(async (path) =>
-    path.endsWith(id) ? Promise.reject(error) : (await fetch(node.url + path)).json(),
+    path.endsWith(id) ? Promise.reject(error) : (await fetchAsOwner(node.url + path)).json(),
   );
   onTestFinished(() => [submit, get].forEach((spy) => spy.mockRestore()));
   expect(await ask("ann", "/calls/pay", input, how)).toMatchObject({
@@ -242,7 +243,7 @@ test("A query that throws is refused, so that its caller does not repeat it for 
 test("The node's own answer says that a request waits, also to a repetition", async () => {
   const { bytes } = await app.prepare({ bonus: { to: "f", cents: 1 } });
   const request = { method: "POST", headers: { "content-type": "application/octet-stream" }, body: bytes };
-  const post = async () => (await fetch(`${node.url}/v1/transactions?wait=irreversible`, request)).json();
+  const post = async () => (await fetchAsOwner(`${node.url}/v1/transactions?wait=irreversible`, request)).json();
   const waiting = [{ status: "waiting", operation: "bonus", missing: 1 }];
   expect(await post()).toMatchObject({ receipt: { ok: true }, waiting });
   expect(await post()).toMatchObject({ error: { code: "ALREADY_IN_CHAIN", details: { waiting } } });

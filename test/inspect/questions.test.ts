@@ -17,6 +17,7 @@ import { reserveAddress, reservePorts, scratchDirectory } from "../fixtures/reso
 import { SHOP } from "../fixtures/shop.ts";
 import { startSoleNode } from "../fixtures/soleNode.ts";
 import { directoryOf, openFiller, startIn } from "../node/filledNode.ts";
+import { getOwnerHeaders } from "../../tools/network/fetchAsOwner.ts";
 
 const root = scratchDirectory();
 const genesis = join(root, "stopped", "genesis.json");
@@ -332,7 +333,14 @@ test("inspect refuses flags that a subcommand does not use, and a failing comman
     expect(existsSync(join(root, "no"))).toBe(false);
   }
   expect((await inspect("stopped", "forks", "--out", "other.json")).status).toBe(3);
-  await inspect(urls.full, "forks", "--token", "any", "--out", "forks.txt");
+  await inspect(
+    urls.full,
+    "forks",
+    "--token",
+    getOwnerHeaders(urls.full).authorization.split(" ")[1],
+    "--out",
+    "forks.txt",
+  );
   expect(readFileSync(join(root, "forks.txt"), "utf8")).toBe((await inspect("stopped", "forks")).out);
 });
 

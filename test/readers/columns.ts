@@ -9,6 +9,7 @@ import { readExport } from "../../src/inspect/exportChain.ts";
 import { type Answer, answerOf } from "../fixtures/commandLine.ts";
 import { type Access, type Column, type Facts, type Lack, Refusal } from "./cells.ts";
 import { at } from "./nodes.ts";
+import { locateLocalToken } from "../../src/client/request/localTokenFile.ts";
 import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 /** Answers are JSON of many shapes. */
@@ -39,7 +40,9 @@ function command(question: string, needs: readonly Lack[], read: Reading): Colum
     accesses: accesses ?? (["directory", "URL"] satisfies Access[]),
     needs,
     async ask(where, given) {
-      const facts = { ...given, where, out: newFile() };
+      const tokenFile = question.includes("{token") ? locateLocalToken(new URL(where)) : undefined;
+      const token = tokenFile && readFileSync(tokenFile, "utf8").trim();
+      const facts = { ...given, where, out: newFile(), token, tokenFile };
       const { out, err } = await run(question.replace(/\b(WHERE|URL|DIR)\b/, "{where}"), facts);
       return read(question.includes("--json") ? JSON.parse(out) : out, { ...facts, err }, where);
     },
@@ -182,7 +185,8 @@ export const COLUMNS: readonly Column[] = [
 
   // The other subcommands of `inspect`
   inspect("summary --genesis {genesis}", [], summary),
-  command("inspect URL --token any --json", [], summary),
+  command("inspect URL --token {token} --json", [], summary),
+  command("inspect URL --token-file {tokenFile} --json", [], summary),
   inspect("blocks --limit 1", []),
   inspect("blocks --from {old} --to {top} --limit 10", ["old blocks"]),
   inspect("block {old}", OLD),

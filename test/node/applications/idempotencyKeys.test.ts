@@ -16,6 +16,7 @@ import { payments } from "../../application/payments.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const root = scratchDirectory();
 await answerOf(["keys", "generate", "ann.key"], root);
@@ -215,7 +216,7 @@ test.each(["ending gone", undefined])(
 /** Connects to the node under two names. `change` can answer in its place, and is told whether it is the first name. */
 function connectTwice(change: (url: string, isFirst: boolean, init: RequestInit) => Promise<Response> | undefined) {
   const through: Fetch = (url, init) =>
-    change(url, url.startsWith("http://first"), init) ?? fetch(url.replace(/^http:..\w+/, node.url), init);
+    change(url, url.startsWith("http://first"), init) ?? fetchAsOwner(url.replace(/^http:..\w+/, node.url), init);
   return new CairnClient(["http://first", "http://second"], { platform: { fetch: through } });
 }
 
