@@ -13,6 +13,8 @@ export interface ChosenApplication {
   readonly packed?: Packed | undefined;
   /** Absolute path, package name, or name of a built-in application. */
   readonly module: string;
+  /** The folder from which the name of a package is resolved. Default: the working directory. */
+  readonly folder?: string | undefined;
   readonly initialState: unknown;
 }
 

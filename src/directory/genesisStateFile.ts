@@ -1,6 +1,4 @@
-/**
- * Handles the file that holds a chain's initial state, used if the state is large or inherited from an earlier chain.
- */
+/** Handles the file that holds a chain's initial state, which is imported or inherited from an earlier chain. */
 import { constants, copyFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { StateFile } from "../../chain/genesis.ts";
@@ -45,12 +43,9 @@ export function checkGenesisState(file: string, state: StateFile, onRead: OnStat
   throw new StorageError("DAMAGED", file, `${file}: ${why}; copy it from where genesis.json came from`);
 }
 
-/**
- * Maximum size of an initial state embedded in the genesis, as compact JSON. Every proof verifier needs the whole
- * genesis.
- */
-export const IN_GENESIS_MAX_BYTES = 1024 * 1024;
+/** Size of an initial state, as JSON, above which it is streamed or gets more memory than a transaction. */
+export const SMALL_STATE_MAX_BYTES = 1024 * 1024;
 
-export function fitsInlineInGenesis(value: unknown): boolean {
-  return Buffer.byteLength(JSON.stringify(value) ?? "") <= IN_GENESIS_MAX_BYTES;
+export function isSmallState(value: unknown): boolean {
+  return Buffer.byteLength(JSON.stringify(value) ?? "") <= SMALL_STATE_MAX_BYTES;
 }

@@ -20,12 +20,13 @@ import { readText } from "../system/textFile.ts";
 import { writeExclusive, writeAtomically } from "../system/atomicFile.ts";
 import { CONFIG_FILE, type Config, type ConfigSources, type LoadedConfig, loadConfig, withSettings } from "./config.ts";
 import { getInitialVersions, type GenesisFile, formatGenesisFile, readGenesisFile, toGenesis } from "./genesisFile.ts";
-import { findOutdatedRulesFault } from "./newGenesis.ts";
+import { findOutdatedRulesFault, type Waivers } from "./newGenesis.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { type NodeKey, encodeNodeKeyPem, readNodeKey } from "./keys.ts";
 import { BANNED_PEERS, REJECTED_BLOCKS } from "./operatorBlocklist.ts";
 import { formatConfigTemplate, type SettingName, type SettingValue } from "./settings.ts";
 import { isPackedFile, type Packed } from "../runtime/loading/packedFile.ts";
+import { APPLICATION_NAMES } from "../runtime/loading/applicationByName.ts";
 import { loadPackedApplication } from "../runtime/loading/loadApplication.ts";
 import {
   CODE_FOLDER,
@@ -71,7 +72,7 @@ export interface DirectoryError {
   readonly messages: readonly string[];
 }
 
-export interface NewNode {
+export interface NewNode extends Waivers {
   readonly genesis: GenesisFile;
   readonly key: NodeKey;
   /** Settings that differ from the defaults. */
@@ -98,7 +99,8 @@ export interface NewNode {
 
 /**
  * Creates a node's directory, which must be absent or empty unless `node.isPrepared` is set. On failure, removes all
- * new files. Refuses to found a chain under outdated rules, which a genesis without `rules` has.
+ * new files. Refuses to found a chain under outdated rules, which a genesis without `rules` has. To found an open chain
+ * takes `node.isOpen`, and one with trusted code `node.isTrusted`.
  * @param savedModule `application.module` from the directory's existing settings
  */
 export function createNodeDirectory(
@@ -107,18 +109,40 @@ export function createNodeDirectory(
   savedModule?: string,
 ): Result<undefined, DirectoryError> {
   const allowed = checkFoundingRules(node);
-  return allowed.ok ? writeNodeDirectory(dir, node, savedModule) : allowed;
+  if (!allowed.ok) return allowed;
+  const waived = isFounder(node) ? checkWaivers(dir, node, savedModule) : allowed;
+  return waived.ok ? writeNodeDirectory(dir, node, savedModule) : waived;
+}
+
+type NodeIdentity = Pick<NewNode, "genesis" | "key" | "isRecordLost">;
+
+function isFounder({ genesis, key, isRecordLost = false }: NodeIdentity): boolean {
+  const isProducer = genesis.producers.some((producer) => producer.key === key.publicKey);
+  return isProducer && !isRecordLost && genesis.continues === undefined;
+}
+
+/** Refuses an open chain and trusted code, unless the founder has asked for them. It runs no code. */
+function checkWaivers(dir: string, node: NewNode, savedModule?: string): Result<undefined, DirectoryError> {
+  const { genesis, firstCode, home = dir } = node;
+  if (genesis.terms.private !== true && node.isOpen !== true) {
+    const why = 'anybody who has this genesis could join its chain; add "private": true to it, or consent with isOpen';
+    return err({ code: "GENESIS", messages: [why] });
+  }
+  if (node.isTrusted === true || APPLICATION_NAMES.includes(genesis.application.name)) return ok(undefined);
+  const module = getModuleSetting(node.settings) ?? savedModule;
+  const found = firstCode ? ok(firstCode) : readInitialCode(home, module, genesis);
+  // Missing code gets its own error later, and nodes fetch only isolated code.
+  if (!found.ok || (found.value?.isIsolated ?? module === undefined)) return ok(undefined);
+  const remedy = "name the hash of a file of cairn pack in the genesis as application.code, or consent with isTrusted";
+  return err({
+    code: "APPLICATION_UNKNOWN",
+    messages: [`the application would have all rights of the node; ${remedy}`],
+  });
 }
 
 /** Refuses a node that would found a chain under outdated rules. A recovered chain has to keep the rules of its state. */
-export function checkFoundingRules({
-  genesis,
-  key,
-  isRecordLost = false,
-}: Pick<NewNode, "genesis" | "key" | "isRecordLost">): Result<undefined, DirectoryError> {
-  const isProducer = genesis.producers.some((producer) => producer.key === key.publicKey);
-  const foundsChain = isProducer && !isRecordLost && genesis.continues === undefined;
-  const fault = foundsChain ? findOutdatedRulesFault(getInitialVersions(genesis).rules) : undefined;
+export function checkFoundingRules(node: NodeIdentity): Result<undefined, DirectoryError> {
+  const fault = isFounder(node) ? findOutdatedRulesFault(getInitialVersions(node.genesis).rules) : undefined;
   if (fault === undefined) return ok(undefined);
   const remedies = [
     `For a new chain, set "rules" to ${RULES_VERSION}.`,

@@ -420,7 +420,7 @@ describe("cairn backup restore", () => {
   test("A backup has the packed application, which runs only if the trusted genesis or the operator names it", async () => {
     const packed = packedToy(1);
     writeFileSync(at("toy"), packed.bytes);
-    await cairn("init coded --application ./toy");
+    await cairn("init coded --application ./toy --trusted");
     expect(await cairn("backup create coded with-code")).toMatchObject({ status: 0 });
     expect(JSON.stringify(readdirSync(at("with-code"), { recursive: true }))).not.toMatch(/key|config/);
     expect(await cairn("backup verify with-code")).toMatchObject(refusal(2, /If you trust that code/));

@@ -41,7 +41,7 @@ function describe(cairn: unknown): void {
 
 function make(given?: string): string {
   const plan = parseNetworkPlan({ engine: "raft", producers: "1", followers: "0", basePort: "46100" }, "dev");
-  makeNetwork("net", { ...plan, application: resolveApplicationChoice(given) });
+  makeNetwork("net", { ...plan, application: resolveApplicationChoice(given), isDevelopment: true });
   const [genesis, config] = ["genesis.json", "config.toml"].map((name) =>
     readFileSync(join(folder, "net", "node0", name), "utf8"),
   ) as [string, string];

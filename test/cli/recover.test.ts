@@ -71,7 +71,9 @@ beforeAll(async () => {
     basePort: BASE_PORT,
     hosts: ["127.0.0.1"],
   };
-  expect(createNetwork(join(root, "net"), { ...plan, engine: "raft", time: TIME })).toMatchObject({ ok: true });
+  expect(createNetwork(join(root, "net"), { ...plan, engine: "raft", time: TIME, isOpen: true })).toMatchObject({
+    ok: true,
+  });
   await fill("node3", 20, 0);
   await fill("node4", 20, 1);
   await fill("node5", 22, 0);
@@ -464,7 +466,7 @@ test(
         "p2p.peers": [`127.0.0.1:${BASE_PORT + 81}`],
       };
       const node = { genesis: chainGenesis("bft", 4, firstPort), key: PRODUCER_KEYS.bft[index] as NodeKey, settings };
-      expect(createNodeDirectory(`${dir}-files`, node).ok).toBe(true);
+      expect(createNodeDirectory(`${dir}-files`, { ...node, isOpen: true }).ok).toBe(true);
       for (const file of ["config.toml", "node.key"]) cpSync(join(`${dir}-files`, file), join(dir, file));
     }
     const recoverFrom = (name: string, ...lost: readonly string[]) => {

@@ -44,7 +44,7 @@ async function replay(blocks: readonly Block[] | undefined, { afterMs = HOUR_MS,
     time: START - 60_000,
     limits: { blockTransactions: 10 },
   };
-  NetworkProcesses.create({ ...plan, dir: root, application: FOUNDING });
+  NetworkProcesses.create({ ...plan, dir: root, application: FOUNDING, isDevelopment: true });
   const { dir, genesis, key } = openDirectory(join(root, "node0"));
   const sign = (name: string, time: number) =>
     signPayload(genesis.chainId, key, encodePayload({ [name]: {} }), time + 30_000).bytes;

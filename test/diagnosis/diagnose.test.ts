@@ -45,7 +45,7 @@ async function makeProducer(
     "p2p.listen": listen,
     "http.listen": "127.0.0.1:0",
   };
-  expect(createNodeDirectory(dir, { genesis: genesis.value, key, settings, isRecordLost }).ok).toBe(true);
+  expect(createNodeDirectory(dir, { genesis: genesis.value, key, settings, isRecordLost, isOpen: true }).ok).toBe(true);
   return dir;
 }
 

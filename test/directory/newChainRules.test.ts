@@ -39,7 +39,7 @@ test("A genesis without rules founds no chain, but takes a follower and a produc
   const root = scratchDirectory();
   const cairn = (line: string) => answerOf(line.split(" "), root);
   createNetwork(root, PLAN);
-  writeFileSync(join(root, "old.json"), JSON.stringify({ ...readGenesis(root), rules: undefined }));
+  writeFileSync(join(root, "old.json"), JSON.stringify({ ...readGenesis(root), rules: undefined, private: undefined }));
   copyKeyInto(root, "node0/node.key", "producer");
   for (const flag of ["--dry-run", "--yes"])
     expect(await cairn(`join producer old.json ${flag} --vote-record first`)).toMatchObject({

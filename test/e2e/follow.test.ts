@@ -42,7 +42,7 @@ function makeNode(name: string, port: number): NodeProcess {
   const place = join(dir, name);
   const url = `127.0.0.1:${port + 1}`;
   const settings = { "node.name": name, "p2p.listen": address, "http.listen": url };
-  const made = createNodeDirectory(place, { genesis: genesis.value, key, settings });
+  const made = createNodeDirectory(place, { genesis: genesis.value, key, settings, isOpen: true });
   if (!made.ok) throw new Error(made.error.messages.join());
   const node = new NodeProcess({
     name,

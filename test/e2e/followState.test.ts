@@ -55,7 +55,7 @@ async function startNode(project: string, port: number, application = "./src/app
   symlinkSync(REPOSITORY, join(project, "node_modules", "cairn-ledger"));
   symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(project, "node_modules", "zod"));
   writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module", cairn: { application } }));
-  cairn(project, "", "testnet", "net", "--producers", "1", "--base-port", `${port}`);
+  cairn(project, "", "testnet", "net", "--trusted", "--producers", "1", "--base-port", `${port}`);
   const [node] = NetworkProcesses.openDirectory(join(project, "net"), port).nodes as [NodeProcess];
   nodes.push(node);
   await node.start();

@@ -54,8 +54,8 @@ const ROWS: Readonly<Record<string, readonly string[]>> = {
 /** These modules touch only temporary files, derived data, files that they have just made, or what their caller names. */
 const HARMLESS = `
   runtime/packing/packProcess cli/founding/found cli/setup/new client/light/light diagnosis/machineChecks directory/keys
-  directory/memberDirectory directory/testnetDirectories directory/restoredNode inspect/scratchDirs node/disk/snapshotManager
-  recovery/successorChain snapshot/buildDatabases snapshot/genesisStateBuilder snapshot/installSnapshot
+  directory/memberDirectory directory/testnetDirectories directory/newChain directory/restoredNode inspect/scratchDirs node/disk/snapshotManager
+  recovery/successorChain snapshot/buildDatabases directory/genesisStateBuilder snapshot/installSnapshot
   snapshot/snapshotDownloadStore storage/chain/chainSchema storage/derived/changedKeyLog storage/derived/indexSegments storage/errors
   storage/derived/treeTable storage/derived/treeLog storage/chain/historyRootCache inspect/replay/resumableAudit runtime/isolation/memoryImageCache
   backup/auditedParts storage/lock system/removeOnExit system/streamedFile system/atomicFile directory/findApplication

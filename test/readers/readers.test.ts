@@ -243,7 +243,7 @@ test(
   { tags: ["release"] },
   async () => {
     const application = writeApplication();
-    await cairn(`init author --application ${application} --private --listen ${await reserveAddress()}`);
+    await cairn(`init author --application ${application} --trusted --listen ${await reserveAddress()}`);
     const { url, api } = await start("author");
     for (const [to, value] of [
       ["debts", 1],

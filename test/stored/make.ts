@@ -104,6 +104,8 @@ class Network {
     this.run("testnet", drafts, ...shape, "--base-port", `${BASE_PORT}`);
     const genesis = JSON.parse(readFileSync(join(drafts, "node0", "genesis.json"), "utf8"));
     genesis.application.initialState = { "key-genesis": "first", "key-genesis-2": "second" };
+    // The follower joins without an admission.
+    delete genesis.private;
     writeFileSync(join(dir, "genesis.json"), JSON.stringify(genesis));
     this.#nodes = Array.from({ length: producers + 1 }, (_, i) => `node${i}`);
     for (const [i, name] of this.#nodes.entries()) {

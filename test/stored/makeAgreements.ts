@@ -134,12 +134,12 @@ export async function makeAgreements(checkout: string, dir: string): Promise<voi
     await cairn(`snapshot restore signed.snapshot auditor ${AS_AUDITOR}`);
     await cairn(`followers admit north ${JSON.parse(await cairn("keys show auditor --json")).key} --name auditor`);
     await auditor.start([], command);
-    await cairn(`backup create ${auditor.url} backup`);
+    await cairn(`backup create ${auditor.url} backup --genesis genesis.json`);
     const { time } = (await north.fetchStatus()).irreversible;
     await approve("roof");
     await poll("the lapse", 60_000, async () => (await cairn("query histories")).includes("lapsed") || undefined);
     await auditor.awaitHeight((await north.fetchStatus()).head.height);
-    await cairn(`backup create ${auditor.url} backup`);
+    await cairn(`backup create ${auditor.url} backup --genesis genesis.json`);
 
     await cairn("inspect north proof key wall --collection orders --out value-proof.json");
     if (/^ +collections /m.test(await cairn("--help"))) {

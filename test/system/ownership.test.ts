@@ -18,8 +18,10 @@ const root = scratchDirectory();
 function makeNode(dir: string, isPrivate: boolean): string {
   const key = generateNodeKey();
   const producers = [{ name: "north", key: key.publicKey, address: "127.0.0.1:1" }];
-  const genesis = unwrapOrFail(createGenesisFile({ name: "c", time: 0, engine: "raft", producers, isPrivate }));
-  expect(createNodeDirectory(dir, { genesis, key, settings: {} }).ok).toBe(true);
+  const genesis = unwrapOrFail(
+    createGenesisFile({ name: "c", time: 0, engine: "raft", producers, isOpen: !isPrivate }),
+  );
+  expect(createNodeDirectory(dir, { genesis, key, settings: {}, isOpen: !isPrivate }).ok).toBe(true);
   return dir;
 }
 

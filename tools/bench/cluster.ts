@@ -11,17 +11,22 @@ export interface ClusterPlan {
   readonly engine: EngineName;
   readonly producers: number;
   readonly basePort: number;
-  /** Source of the application, a TypeScript module. Default: the key-value application. */
+  /** Source of the application, a TypeScript module that runs as trusted code. Default: the key-value application. */
   readonly source?: string | undefined;
+  /** The initial state of that source. */
+  readonly initialState?: unknown;
 }
 
 /** Starts producers in a temporary directory, runs `measure` when they have a leader, and removes them again. */
 export function withCluster<T>(
-  { engine, producers, basePort, source }: ClusterPlan,
+  { engine, producers, basePort, source, initialState = null }: ClusterPlan,
   measure: (leader: NodeProcess, network: NetworkProcesses) => Promise<T>,
 ): Promise<T> {
   const create = (dir: string): NetworkProcesses => {
-    const project = source !== undefined && { application: makeProject(dir, source) };
+    const project = source !== undefined && {
+      application: { ...makeProject(dir, source), initialState },
+      isTrusted: true,
+    };
     return NetworkProcesses.create({
       dir: join(dir, "network"),
       engine,

@@ -42,7 +42,7 @@ export interface ConsortiumOptions {
   /** Time of the genesis, ms since the epoch. Default: the present. */
   readonly time?: number;
   /** Called after `cairn found` and before the members run `cairn join`, so the callback may edit the genesis file. */
-  readonly onFounded?: (genesisFile: string, packedFile: string) => void;
+  readonly onFounded?: (genesisFile: string) => void;
   /** Further flags of `cairn member`, by the index of the node. */
   readonly memberFlags?: (index: number) => readonly string[];
 }
@@ -81,9 +81,10 @@ export class Consortium extends NetworkProcesses {
       "--application",
       PACKED_FILE,
       ...state,
+      ...(isTrusted ? await listTrustFlags(command) : []),
     );
     if (options.time !== undefined) backdateGenesis(join(dir, "genesis.json"), options.time);
-    options.onFounded?.(join(dir, "genesis.json"), join(dir, PACKED_FILE));
+    options.onFounded?.(join(dir, "genesis.json"));
     const consent = ["genesis.json", "--yes", ...(isTrusted ? ["--application", PACKED_FILE] : [])];
     await Promise.all(
       nodes.map((node) => run(dir, "join", node.dir, ...consent, ...(node.role === "follower" ? ["--follower"] : []))),
@@ -107,6 +108,12 @@ export function withConsortium<T>(
   work: (consortium: Consortium) => Promise<T>,
 ): Promise<T> {
   return withCustomNetwork((dir) => Consortium.bootstrap({ ...options, dir }), work);
+}
+
+/** Returns the flags with which a release founds a chain of trusted code. Release 0.8.0 has none. */
+export async function listTrustFlags(command: string): Promise<string[]> {
+  const help = await runProgram(process.execPath, [command, "testnet", "--help"]);
+  return help.includes("--trusted") ? ["--trusted"] : [];
 }
 
 function backdateGenesis(file: string, time: number): void {

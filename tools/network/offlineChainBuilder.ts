@@ -2,6 +2,8 @@
  * Builds a valid chain in one process, without a network. Signs blocks and acknowledgements with the producers' keys,
  * and uses the node's real ledger and stores.
  */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import type { BlockBuilder } from "../../chain/blockBuilder.ts";
 import type { Application } from "../../chain/execution/application.ts";
 import { DuplicateWindow } from "../../chain/execution/duplicateWindow.ts";
@@ -21,7 +23,9 @@ import { fromTrustedHex } from "../../base/bytes.ts";
 import { createKvApplication } from "../../src/kv/kv.ts";
 import { type GenesisFile, toGenesis } from "../../src/directory/genesisFile.ts";
 import type { NodeKey } from "../../src/directory/keys.ts";
-import { toCoreStateReader } from "../../src/storage/derived/stateDatabase.ts";
+import { getStateDbPath, toCoreStateReader } from "../../src/storage/derived/stateDatabase.ts";
+import { FIRST_STATE_FILE } from "../../src/directory/genesisStateFile.ts";
+import { importGenesisState } from "../../src/node/disk/rebuildState.ts";
 import { ChainStore } from "../../src/storage/chain/chainStore.ts";
 import { DerivedStore } from "../../src/storage/derived/derivedStore.ts";
 import { computeGenesisFrontier } from "../../src/storage/chain/storedBlocks.ts";
@@ -130,6 +134,8 @@ export class OfflineChainBuilder {
       throw error;
     };
     const { chainId } = file;
+    if (!existsSync(getStateDbPath(dir)))
+      await importGenesisState(dir, genesis, application, join(dir, FIRST_STATE_FILE));
     const applied = new AppliedHeightWaiter();
     const chain = await ChainStore.open(dir, { onPersisted: () => undefined, onError }, { chainId });
     const events = { onStateApplied: (height: number) => applied.onStateApplied(height), onError };

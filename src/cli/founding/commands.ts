@@ -1,6 +1,7 @@
 /** Declares the commands by which several organisations found a chain and join it: `member`, `found` and `join`. */
 import { type Command, Option } from "@commander-js/extra-typings";
 import { APPLICATION_HELP, collectRepeatedOption, type InferFlags, createRulesOption } from "../flags.ts";
+import { OPEN_HELP, TRUSTED_HELP } from "../setup/commands.ts";
 
 export type Flags = InferFlags<typeof addCommands>;
 
@@ -49,7 +50,8 @@ export function addCommands(program: Command) {
       "set a limit of the chain (see docs/reference/genesis.md); may be repeated",
       collectRepeatedOption,
     )
-    .option("--open", "let every node that reaches a peer port read and write (default: only admitted nodes)")
+    .option("--open", OPEN_HELP)
+    .option("--trusted", TRUSTED_HELP)
     .addOption(createRulesOption())
     .option("--out <file>", "a new file", "genesis.json")
     .option("--json", "print JSON")
@@ -103,10 +105,10 @@ const FOUND_HELP = `
 One organisation runs it, and needs no key for it. Send the genesis to all members. Each of them runs cairn join, and compares
 the fingerprint with all others over another channel, such as a call. BFT needs four producers to tolerate one failure.
 
-In a project, the command packs the application that package.json names, and writes the file beside the genesis.
+The command packs source files as isolated code, and writes the packed file beside the genesis.
 
-Administrators in the member files become "organisations" of the initial state. An initial state above 1 MiB, or a .jsonl file,
-becomes the file genesis.state beside the genesis. Send both.
+Administrators in the member files become "organisations" of the initial state. Initial data becomes the file genesis.state
+beside the genesis. Members need both files. Whoever checks proofs needs only the genesis.
 
 Examples:
   cairn found acme.member.json bolt.member.json cora.member.json --name trade

@@ -2,11 +2,12 @@
 import { CLAUSE, parseClauses, listClausesByPrefix } from "../../../chain/producers/clauses.ts";
 import { makeConfiguration } from "../../../chain/producers/configuration.ts";
 import { computeQuorumSize } from "../../../chain/producers/producerSets.ts";
+import { APPLICATION_NAMES } from "../../runtime/loading/applicationByName.ts";
 import type { Packed } from "../../runtime/loading/packedFile.ts";
 import { getInitialVersions, type GenesisFile } from "../../directory/genesisFile.ts";
 import { getNewChainLimits } from "../../directory/newGenesis.ts";
 import { computeFaultTolerance } from "../../../chain/producers/producerDifference.ts";
-import { formatUtcTime } from "../../system/displayText.ts";
+import { formatUtcTime, toPrintable } from "../../system/displayText.ts";
 import { formatFields, formatTable } from "../terminal.ts";
 
 /**
@@ -47,9 +48,15 @@ export function toGenesisSummaryJson(genesis: GenesisFile): object {
 /**
  * Formats a genesis for review by a person.
  * @param packed the packed application, if available locally
+ * @param organisations those in `genesis.state`
  * @param ownKey key of the producer to mark as this node
  */
-export function formatGenesisSummary(genesis: GenesisFile, packed: Packed | undefined, ownKey?: string): string {
+export function formatGenesisSummary(
+  genesis: GenesisFile,
+  packed: Packed | undefined,
+  organisations: object | undefined,
+  ownKey?: string,
+): string {
   const { name, time, producers, application, terms, limits } = genesis;
   const access =
     terms.private === true
@@ -81,6 +88,10 @@ export function formatGenesisSummary(genesis: GenesisFile, packed: Packed | unde
     ]),
     ["application", `${application.name}, version ${application.version}${code}`],
     ["initial state", describeInitialState(genesis)],
+    ...Object.entries(organisations ?? {}).map(([each, members]): [string, string] => [
+      "organisation",
+      toPrintable(`${each}: ${JSON.stringify(members)}`),
+    ]),
     ["limits", unusual.map(([limit, value]) => `${limit}=${value}`).join(", ") || "the defaults"],
     ["fingerprint", formatFingerprint(genesis)],
   ]);
@@ -108,10 +119,11 @@ function describeApprovalRule(genesis: GenesisFile): string {
 }
 
 /** Returns a warning if the genesis's application code can, or might, change the producers without their approval. */
-function formatApprovalBypassWarning({ terms }: GenesisFile, packed: Packed | undefined): string {
-  if (terms.code === undefined) return "";
+function formatApprovalBypassWarning({ application, terms }: GenesisFile, packed: Packed | undefined): string {
+  const trusted = ". The application is TRUSTED CODE, with all rights of your node";
+  if (terms.code === undefined) return APPLICATION_NAMES.includes(application.name) ? "" : trusted;
   if (packed?.code !== terms.code) return ". The application's file is not here, and may allow more: read it";
-  if (!packed.isIsolated) return ". The application is TRUSTED CODE, with all rights of your node";
+  if (!packed.isIsolated) return trusted;
   return packed.changesProducers ? ". The application CAN REPLACE THE PRODUCERS without their approval" : "";
 }
 

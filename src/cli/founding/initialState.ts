@@ -1,21 +1,19 @@
-/** `--initial-state` of `cairn found`. A small state goes into the genesis, and a large one into `genesis.state`. */
+/** Reads and checks `--initial-state` of `cairn found`. */
 import { statSync } from "node:fs";
 import { toBinaryString, utf8 } from "../../../base/bytes.ts";
 import { RepeatedName } from "../../../base/jsonText.ts";
 import type { Application, StateView } from "../../../chain/execution/application.ts";
-import type { StateFile } from "../../../chain/genesis.ts";
-import { Stopped } from "../../runtime/isolation/runtimeErrors.ts";
 import { NOT_JSON, parseJsonFile, parseStrictJson } from "../../application/parseJson.ts";
-import { IN_GENESIS_MAX_BYTES } from "../../directory/genesisStateFile.ts";
+import { SMALL_STATE_MAX_BYTES } from "../../directory/genesisStateFile.ts";
+import { type InitialState, type StateChunk, type StateObserver, USE_JSONL_HINT } from "../../directory/newChain.ts";
 import { checkEntries } from "../../node/trial/entryCheck.ts";
 import { listCollectionsWithSchemas } from "../../node/trial/entryQueries.ts";
 import { describeMisfits } from "../../node/trial/misfits.ts";
-import { GenesisStateBuilder } from "../../snapshot/genesisStateBuilder.ts";
+import { GenesisStateBuilder } from "../../directory/genesisStateBuilder.ts";
 import { type JsonPiece, readJsonLines, readJsonMembers } from "../../system/streamingJsonReader.ts";
-import { getErrorMessage, getSystemErrorCode, describeReadError } from "../../system/systemError.ts";
+import { describeReadError } from "../../system/systemError.ts";
 import { describeJsonSyntaxError, readText, TooLarge } from "../../system/textFile.ts";
 import { Failure, type FailureKind } from "../../system/failure.ts";
-import { isSystemError, throwWriteError } from "../error.ts";
 import { formatStateProgress, openProgressLine } from "../backup/progressLine.ts";
 import { printError } from "../terminal.ts";
 
@@ -23,21 +21,6 @@ import { printError } from "../terminal.ts";
 const SINGLE_VALUE_MAX_BYTES = 256 * 1024 * 1024;
 /** Maximum characters in one line or key-value pair; enough for the longest `kv` value with any JSON escaping. */
 const CHUNK_MAX_LENGTH = 8 * 1024 * 1024;
-
-const USE_JSONL_HINT =
-  "cut it into the lines of a .jsonl file, each of which the application takes as an initial state";
-
-/** One JSON value of the initial state, which is passed to the application's `initialize`. */
-interface StateChunk {
-  readonly value: unknown;
-  /** Number of the line at which the value begins in its file. */
-  readonly line?: number;
-}
-
-export type InitialState =
-  | { readonly kind: "whole"; readonly name: string; readonly value: unknown }
-  /** A state that is read in chunks. Each iteration reads the file again. */
-  | { readonly kind: "pieces"; readonly name: string; readonly readChunks: () => Iterable<StateChunk> };
 
 /**
  * Reads `--initial-state`, which is inline JSON or a file. Throws a Failure.
@@ -54,7 +37,7 @@ export function readInitialState(given: string, isSplit: boolean): InitialState 
   if (/\.(?:jsonl|ndjson)$/i.test(given)) return inPieces(readJsonLines);
   let text: string;
   try {
-    if (isSplit && statSync(given).size > IN_GENESIS_MAX_BYTES) return inPieces(readJsonMembers);
+    if (isSplit && statSync(given).size > SMALL_STATE_MAX_BYTES) return inPieces(readJsonMembers);
     text = readText(given, SINGLE_VALUE_MAX_BYTES);
   } catch (error) {
     throw new Failure(
@@ -110,18 +93,10 @@ export function mapFirstStateValue(state: InitialState, change: (value: unknown)
   return { ...state, readChunks: () => mapFirstChunk(state.readChunks()) };
 }
 
-interface StateFileOptions {
-  readonly file: string;
-  readonly mode: number;
-  readonly rules: number;
-  /** The application as nodes run it, which checks the entries. */
-  readonly checker: Application;
-}
-
 /** Number of the entries that a warning names. */
 const NAMED_MISFITS_MAX = 100;
 
-/** Warns of the entries that a small initial state gives, and that do not fit their schemas. */
+/** Warns of the entries that the application writes without initial data, and that do not fit their schemas. */
 export function checkInlineState(application: Application, initialState: unknown, rules: number): void {
   using state = new GenesisStateBuilder();
   warnOfMisfits(application, state, rules, () =>
@@ -149,48 +124,27 @@ function warnOfMisfits(application: Application, state: StateView, rules: number
   );
 }
 
-/** Runs the application's `initialize`, and writes the resulting state to a file. Throws a Failure. */
-export function writeStateFile(
-  given: InitialState,
-  application: Application,
-  { file, mode, rules, checker }: StateFileOptions,
-): StateFile {
-  using state = new GenesisStateBuilder();
-  using progress = openProgressLine();
-  let place = given.name;
-  try {
-    let isEmpty = true;
-    for (const { value, line } of given.kind === "whole" ? [{ value: given.value }] : given.readChunks()) {
-      place = line === undefined ? given.name : `${given.name}, line ${line}`;
-      progress.show(() => `reading ${place}`);
-      if (given.kind === "pieces" && application.name === "kv")
-        assertNoDuplicateKeys(given, state, { value, line: line ?? 1 });
-      application.initialize(value, state, application.version, rules);
-      isEmpty = false;
-    }
-    if (isEmpty) throw new Failure("invalid", `${given.name} has no entries; leave --initial-state out`);
-    progress.erase();
-    warnOfMisfits(checker, state, rules);
-    return state.write(file, mode, (bytes) => progress.show(() => formatStateProgress("writing", bytes)));
-  } catch (error) {
-    if (error instanceof Failure || isSystemError(error)) throwWriteError(file, error);
-    if (getSystemErrorCode(error)?.startsWith("SQLITE_")) {
-      const remedy = "name a directory with room for the state in SQLITE_TMPDIR";
-      throw new Failure(
-        "unavailable",
-        `the temporary database cannot be written: ${getErrorMessage(error)}; ${remedy}`,
-      );
-    }
-    const isTooLarge = error instanceof Stopped && error.code === "TOO_MUCH_MEMORY";
-    const remedy = given.kind === "whole" ? USE_JSONL_HINT : "make the line shorter";
-    throw new Failure("invalid", `${place}: ${getErrorMessage(error)}${isTooLarge ? `; ${remedy}` : ""}`);
-  }
+/** Shows the progress of making the initial state, and checks its entries. */
+export function observeInitialState(given: InitialState, isKv: boolean, rules: number): StateObserver & Disposable {
+  const progress = openProgressLine();
+  return {
+    onChunk({ value, line }, state) {
+      progress.show(() => `reading ${given.name}${line === undefined ? "" : `, line ${line}`}`);
+      if (given.kind === "pieces" && isKv) assertNoDuplicateKeys(given, state, { value, line: line ?? 1 });
+    },
+    onFilled(application, state) {
+      progress.erase();
+      warnOfMisfits(application, state, rules);
+    },
+    onWritten: (bytes) => progress.show(() => formatStateProgress("writing", bytes)),
+    [Symbol.dispose]: () => progress[Symbol.dispose](),
+  };
 }
 
 /** Throws a Failure if a key of `kv` occurs twice in the initial state. */
 function assertNoDuplicateKeys(
   { name, readChunks }: Extract<InitialState, { kind: "pieces" }>,
-  state: GenesisStateBuilder,
+  state: StateView,
   { value, line }: Required<StateChunk>,
 ): void {
   if (typeof value !== "object" || value === null) return;

@@ -8,7 +8,7 @@ import {
   checkDirectoryEmpty,
   checkFoundingRules,
   checkKeyDirectoryUnused,
-  createNodeDirectory,
+  writeNodeDirectory,
   readInitialCode,
   NODE_FILES,
 } from "../../directory/nodeDirectory.ts";
@@ -27,6 +27,7 @@ import type { Flags } from "./commands.ts";
 import { FINGERPRINT_DIGITS, formatFingerprint, toGenesisSummaryJson, formatGenesisSummary } from "./genesisSummary.ts";
 import { requireOrganisationInGenesis } from "./organisations.ts";
 import { getGenesisNotePath, getNodeNotePath, readSourcesNote, writeSourcesNote } from "./sourcesNote.ts";
+import { readStoredOrganisations } from "./storedOrganisations.ts";
 import { CODE_FOLDER } from "../../directory/codeFiles.ts";
 
 const LOST_RECORD_NOTE =
@@ -50,7 +51,9 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
   const own = genesis.producers.find((producer) => producer.key === key.publicKey);
   const role = own === undefined ? "follower" : "producer";
   if (unused !== undefined) requireMemberMatchesGenesis(unused.member, genesis, flags.follower === true);
-  if (unused !== undefined && own !== undefined) requireOrganisationInGenesis(unused.member, genesis);
+  const firstState = findInitialStateFile(genesisFile, genesis);
+  const organisations = withStateProgress((onRead) => readStoredOrganisations(genesis, firstState, onRead));
+  if (unused !== undefined && own !== undefined) requireOrganisationInGenesis(unused.member, genesis, organisations);
   if (own !== undefined && flags.follower)
     throw new Failure(
       "invalid",
@@ -78,9 +81,8 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
     const what = `${chosen?.module} says that it is a later version, and it runs before the chain can confirm that`;
     printError(`warning: ${what}. Compare its hash with the code in cairn producers at a member: ${code}`);
   }
-  const firstState = findInitialStateFile(genesisFile, genesis);
   const facts = { dir, role, key: key.publicKey, name, isRecordLost: isLost, ...toGenesisSummaryJson(genesis) };
-  const summary = `${formatGenesisSummary(genesis, firstCode ?? chosen?.packed, key.publicKey)}\n`;
+  const summary = `${formatGenesisSummary(genesis, firstCode ?? chosen?.packed, organisations, key.publicKey)}\n`;
   const asking = { ...flags, yes: flags.yes === true || flags.dryRun === true || flags.fingerprint !== undefined };
   printBeforeConfirm(summary, asking);
   if (flags.dryRun) return printResult(flags, facts, () => `${dir} would be a ${role}; nothing was changed`);
@@ -89,7 +91,7 @@ export async function joinCommand(dir: string, genesisFile: string, flags: Flags
 
   const node = { genesis, key, settings, isRecordLost: isLost, firstState, isPrepared, firstCode, fetchesCode };
   const made = withStateProgress((onStateRead) =>
-    createNodeDirectory(dir, { ...node, onStateRead }, config?.applicationModule),
+    writeNodeDirectory(dir, { ...node, onStateRead }, config?.applicationModule),
   );
   if (!made.ok && made.error.code === "APPLICATION_UNKNOWN")
     throw new Failure("invalid", [...made.error.messages, "--application FILE names the application"].join("\n"));

@@ -104,19 +104,27 @@ function requireObject(value: unknown, what: string): Readonly<Record<string, un
   throw new Failure("invalid", `${what} must be an object, because member files add organisations to it`);
 }
 
-/** Throws a Failure unless a founder's organisation in the genesis matches the founder's member file. */
-export function requireOrganisationInGenesis({ name, organisation }: Member, { application }: GenesisFile): void {
+/**
+ * Throws a Failure unless a founder's organisation in the chain's initial state matches the founder's member file.
+ * @param stored the organisations in `genesis.state`
+ */
+export function requireOrganisationInGenesis(
+  { name, organisation }: Member,
+  { application }: GenesisFile,
+  stored: object | undefined,
+): void {
   if (organisation === undefined || application.name === "kv") return;
-  if (application.stateFile !== undefined) {
+  if (application.stateFile !== undefined && stored === undefined) {
     const check = "run cairn found with the founder's files, and compare the root of the state";
-    return printError(`warning: your administrators are in genesis.state, where join cannot check them; ${check}`);
+    return printError(`warning: genesis.state has no accounts, so join cannot check your administrators; ${check}`);
   }
-  const { organisations } = Object(application.initialState) as { readonly organisations?: unknown };
+  const { organisations = stored } = Object(application.initialState) as { readonly organisations?: unknown };
   const found: unknown = Object.getOwnPropertyDescriptor(Object(organisations), name)?.value;
   if (isDeepStrictEqual(found, organisation)) return;
+  const source = stored === undefined ? "the genesis" : "genesis.state";
   const what =
     found === undefined
-      ? `the genesis lacks the organisation ${name} of your member file`
-      : `the genesis has the organisation ${name} as ${JSON.stringify(found)}, and your member file says ${JSON.stringify(organisation)}`;
+      ? `${source} lacks the organisation ${name} of your member file`
+      : `${source} has the organisation ${name} as ${JSON.stringify(found)}, and your member file says ${JSON.stringify(organisation)}`;
   throw new Failure("refused", `${what}\nNothing was changed. Ask the founder for a genesis with your member file`);
 }

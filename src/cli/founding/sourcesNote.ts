@@ -1,6 +1,7 @@
 /**
  * Remembers that a chain's first code was packed from source files on the way, and not given as a file. Only then does
- * `propose --upgrade` pack those sources again. `found` leaves a note beside the genesis, and `join` one in the node.
+ * `propose --upgrade` pack those sources again. `found` leaves a note beside the genesis, and `join`, `init`
+ * and `testnet` one in the node.
  */
 import { existsSync } from "node:fs";
 import { join, parse } from "node:path";

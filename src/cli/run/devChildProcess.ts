@@ -170,6 +170,7 @@ async function createDevNodeDirectory(flags: Flags["dev"]): Promise<void> {
     ...plan,
     basePort: free,
     application: expandKeyNamesForGenesis(application, "development"),
+    isDevelopment: true,
     rules: RULES_VERSION,
     limits: { ...getNewChainLimits(flags.trusted !== true) },
   });

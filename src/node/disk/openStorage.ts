@@ -114,6 +114,11 @@ function resolveNodeApplication(options: StartOptions, first: Genesis): Pick<Nod
   const { name } = options.genesis.application;
   const builtIn = applicationByName(name);
   if (builtIn !== undefined) return { application: given ?? builtIn, installed: undefined };
+  if (given !== undefined && options.genesis.terms.code === undefined && options.withoutSandbox !== true) {
+    const remedy =
+      "leave it out, so that the node loads the setting application.module, or consent with withoutSandbox";
+    throw new StartError("UNKNOWN_APPLICATION", `the option application would run without the sandbox; ${remedy}`);
+  }
   const installed =
     given === undefined
       ? openInstalledCode(name, config.applicationModule, dir)

@@ -20,14 +20,12 @@ export default application("accounts", {
 })
   .strict()
   .idempotencyKeys()
-  .genesis(z.object({ issuer: key }).nullish(), (initial, { issuers }) => {
-    if (initial) issuers.set(initial.issuer, { issued: 0 });
+  .genesis(z.object({ issuer: key }), ({ issuer }, { issuers }) => {
+    issuers.set(issuer, { issued: 0 });
   })
   .operation("issue", z.object({ amount }), ({ amount }, { accounts, issuers }, { author }) => {
-    // If the genesis names no issuer, the first key that issues becomes it.
-    const [issuer = author] = issuers.keys({ limit: 1 });
-    if (issuer !== author) fail("NOT_ISSUER", "only the issuer can issue money");
-    const issued = (issuers.get(author)?.issued ?? 0) + amount;
+    const issuer = issuers.get(author) ?? fail("NOT_ISSUER", "only the issuer can issue money");
+    const issued = issuer.issued + amount;
     // No balance is larger than all that was issued. Beyond this number, JavaScript would round the sums.
     if (issued > Number.MAX_SAFE_INTEGER) fail("TOO_MUCH", `at most ${Number.MAX_SAFE_INTEGER} can be issued`);
     issuers.set(author, { issued });

@@ -163,8 +163,16 @@ test.each([
   expect(["json", "state"].filter((ending) => existsSync(join(root, `refused/genesis.${ending}`)))).toEqual([]);
 });
 
-test("Clients can ask for the genesis without its initial state", async () => {
-  await found("inline", '--initial-state {"a":"b"}');
+test("found names a null value of the initial state, and says nothing of administrators", async () => {
+  const { status, err } = await found("null", '--initial-state {"a":null}');
+  expect([status, err]).toEqual([2, expect.stringContaining('["a"]: the value must be text')]);
+  expect(err).not.toContain("--admin");
+});
+
+test("Clients can ask for the genesis of an earlier release without its initial state", async () => {
+  await found("inline", "--open");
+  const application = { name: "kv", version: 2, initialState: { a: "b" } };
+  write("inline/genesis.json", JSON.stringify({ ...read("inline/genesis.json"), application }));
   await must(`join reader inline/genesis.json --yes --listen 127.0.0.1:${PORT + 40} --http 127.0.0.1:${PORT + 41}`);
   await withNode("reader", async (client) => {
     expect(await client.genesis()).toEqual(read("inline/genesis.json"));
@@ -176,9 +184,9 @@ test("An application takes each line as an initial state, unless that would repe
   write("both.jsonl", '{"rows": ["a", "b"]}');
   write("each.jsonl", '{"rows": ["a"]}\n{"rows": ["b"]}');
   for (const name of ["both", "each"])
-    expect((await found(name, `--application ./rows.ts --initial-state ${name}.jsonl`)).status).toBe(0);
+    expect((await found(name, `--trusted --application ./rows.ts --initial-state ${name}.jsonl`)).status).toBe(0);
   expect(read("each/genesis.json").application).toEqual(read("both/genesis.json").application);
-  const second = await found("second", "--application ./second.ts --initial-state each.jsonl");
+  const second = await found("second", "--trusted --application ./second.ts --initial-state each.jsonl");
   expect(second.err).toContain("line 2: an initial state of several lines needs a genesis() in version 2");
 });
 
@@ -187,18 +195,30 @@ test("found makes the organisations of member files, and a founder refuses other
   await must(`member east --address 127.0.0.1:${PORT + 50} --title Eastern --admin ann --admin carol=${carol}`);
   await must(`member west --address 127.0.0.1:${PORT + 60} --admin bob --admin dan`);
   const members = "east/east.member.json west/west.member.json";
-  const application = `--application ${pathOf("examples/registry/frozen/1/src/application.ts")}`;
+  await must(`pack ${pathOf("examples/registry/frozen/1/src/application.ts")} --out registry.cairn`);
+  const application = "--application registry.cairn";
+  expect((await found("nobody", application)).err).toContain("cairn member --admin names administrators");
   expect((await found("accounts", application, members)).status).toBe(0);
-  const ann = (await must("keys show ann.key")).trim();
-  const genesis = read("accounts/genesis.json");
-  const { organisations } = genesis.application.initialState;
-  expect(organisations).toEqual({ east: { title: "Eastern", admins: { ann, carol } }, west: expect.anything() });
   await must(`join east accounts/genesis.json --dry-run ${application}`);
+  const east = read("east/east.member.json");
+  expect(readFileSync(join(root, "accounts/genesis.json"), "utf8")).not.toContain(carol);
 
-  organisations.east.admins.ann = read("plain/plain.member.json").key;
-  write("altered.json", JSON.stringify(genesis));
-  const refused = await cairn(`join east altered.json --dry-run ${application}`);
-  expect([refused.status, refused.err]).toEqual([1, expect.stringContaining("your member file says")]);
+  const { admins } = east.organisation;
+  const stranger = read("plain/plain.member.json").key;
+  for (const [folder, change] of Object.entries({
+    replaced: { admins: { ...admins, ann: stranger } },
+    added: { admins: { ...admins, eve: stranger } },
+    renamed: { title: "Other" },
+  })) {
+    write("altered.json", JSON.stringify({ ...east, organisation: { ...east.organisation, ...change } }));
+    await found(folder, application, "altered.json west/west.member.json");
+    const refused = await cairn(`join east ${folder}/genesis.json --dry-run ${application}`);
+    expect([refused.status, refused.err], folder).toEqual([1, expect.stringContaining("your member file says")]);
+  }
+  const organisations = { east: { ...east.organisation, title: "Other" } };
+  const inline = { name: "registry", initialState: { organisations } };
+  write("earlier.json", JSON.stringify({ ...read("accounts/genesis.json"), application: inline }));
+  expect((await cairn(`join east earlier.json --dry-run ${application}`)).err).toContain("your member file says");
   write("state.json", JSON.stringify({ organisations }));
   const twice = await found("never", `${application} --initial-state state.json`, members);
   expect(twice.err).toContain("the organisation east is in its member file and in state.json");

@@ -90,16 +90,6 @@ test("A member may name the sources, if they give the code of the genesis", { ta
   expect(await cairn("join other out/genesis.json --application ./shop.js")).toMatchObject({ status: 2 });
 });
 
-test("found warns, and names no code, where the application cannot run isolated", { tags: ["release"] }, async () => {
-  const { root, write, found } = await openProject();
-  mkdirSync(join(root, "node_modules", "host"), { recursive: true });
-  write("node_modules/host/index.js", 'exports.name = require("node:os").hostname();');
-  write("shop.js", `import "host"; ${SOURCE}`);
-  const { out, err } = await found();
-  expect(JSON.parse(out).application).toEqual({ name: "shop", version: 1 });
-  expect(err).toMatch(/cannot run as isolated code: [^]*node:os[^]*is trusted code/);
-});
-
 test.each(["state.json", "state.jsonl"])(
   "The command found names the entries of %s that do not fit their schema",
   async (file) => {

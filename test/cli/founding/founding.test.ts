@@ -50,7 +50,13 @@ test("Three members found a private BFT chain from public files, and each sees t
   for (const name of NAMES) {
     const { status, out } = await cairn(`join ${name} genesis.json --fingerprint ${fingerprint} --peer 10.0.0.9:1`);
     expect([status, record(name)]).toEqual([0, "ok"]);
-    for (const text of [fingerprint, "private:", '{"a":"b"}', "expiryAheadMs=5000", `${name} is a producer`])
+    for (const text of [
+      fingerprint,
+      "private:",
+      genesis.application.stateFile.root,
+      "expiryAheadMs=5000",
+      `${name} is a producer`,
+    ])
       expect(out).toContain(text);
   }
   const p2p = { listen: "0.0.0.0:26600", announce: ["acme.example:26600"], peers: ["10.0.0.9:1"] };
@@ -127,7 +133,7 @@ test("Founding a chain refuses invalid members, limits and initial states, and s
     ["genesis.json", "is not a member file"],
     ["--limit blokBytes=5", 'did you mean "blockBytes"'],
     ["--limit blockBytes", "NAME=VALUE"],
-    ['--initial-state {"price":12.5}', "as a string"],
+    ['--initial-state {"price":12.5}', "must be text"],
     ["--initial-state [1]", "must be an object"],
     ["--rules 7", "a new chain needs version 8 of the rules"],
   ] as const)

@@ -61,9 +61,11 @@ test(
     symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(project, "node_modules", "zod"));
     cpSync(join(REPOSITORY, "templates", "payments", "src"), src, { recursive: true });
     const file = join(src, "application.ts");
-    writeFileSync(join(project, "package.json"), '{"type":"module","cairn":{"application":"./src/application.ts"}}');
+    const [ann, bob] = [await newSigner(), await newSigner()];
+    const chain = { application: "./src/application.ts", initialState: { issuer: ann.publicKey } };
+    writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module", cairn: chain }));
     const shape = ["--producers", "3", "--followers", "1", "--base-port", `${BASE_PORT}`];
-    expect(cairn(project, "testnet", "net", ...shape)).toMatchObject({ status: 0 });
+    expect(cairn(project, "testnet", "net", "--trusted", ...shape)).toMatchObject({ status: 0 });
     // The follower keeps the first version in a file of its own.
     const dir = join(project, "net");
     const old = join(src, "old.ts");
@@ -74,7 +76,6 @@ test(
     const network = NetworkProcesses.openDirectory(dir, BASE_PORT);
     const [node0, , , follower] = network.nodes as NetworkProcesses["nodes"] & { 0: unknown; 3: unknown };
     const client = new CairnClient(network.nodes.slice(0, 3).map(({ url }) => url));
-    const [ann, bob] = [await newSigner(), await newSigner()];
     const of = (signer: typeof ann) =>
       client.for("accounts", { signer }) as unknown as {
         readonly submit: Record<string, (input: object) => Promise<{ readonly height: number }>>;

@@ -23,7 +23,7 @@ test("backups, exports and followers execute each block with its own file", { ti
     expect(answer.status, `${words}: ${answer.err}`).toBe(0);
   };
   const places = (i: number) => `--listen 127.0.0.1:${port + 2 * i} --http 127.0.0.1:${port + 2 * i + 1}`;
-  await cairn(`init a --application one.cairn ${places(0)}`);
+  await cairn(`init a --application one.cairn --trusted --open ${places(0)}`);
   const producer = await start(join(root, "a"));
   const write = async () => producer.client.submit(await producer.client.preparePayload(Uint8Array.of(7)));
   await write();
@@ -79,7 +79,7 @@ test("a restore names missing old code, and its node rebuilds a lost state from 
   const [root, port] = [scratchDirectory(), await reservePorts()];
   for (const [name, { bytes }] of Object.entries(FILES)) writeFileSync(join(root, `${name}.cairn`), bytes);
   const cairn = (words: string) => answerOf(words.split(" "), root);
-  await cairn(`init a --application one.cairn --listen 127.0.0.1:${port} --http 127.0.0.1:${port + 1}`);
+  await cairn(`init a --application one.cairn --trusted --listen 127.0.0.1:${port} --http 127.0.0.1:${port + 1}`);
   const producer = await start(join(root, "a"));
   const write = async () => producer.client.submit(await producer.client.preparePayload(Uint8Array.of(7)));
   await write();
@@ -101,7 +101,7 @@ test("a follower that has joined with a file that its chain never names stops wh
   const [root, port] = [scratchDirectory(), await reservePorts()];
   for (const [name, { bytes }] of Object.entries({ two, draft })) writeFileSync(join(root, name), bytes);
   const cairn = (words: string) => answerOf(words.split(" "), root);
-  await cairn(`init a --application ./two --listen 127.0.0.1:${port} --http 127.0.0.1:0`);
+  await cairn(`init a --application ./two --trusted --open --listen 127.0.0.1:${port} --http 127.0.0.1:0`);
   await cairn(`join b a/genesis.json --yes --application ./draft --listen 127.0.0.1:${port + 1} --http 127.0.0.1:0`);
   const peer = `--peer 127.0.0.1:${port + 1} --listen 127.0.0.1:0 --http 127.0.0.1:0`;
   await cairn(`join c a/genesis.json --yes --application ./draft ${peer}`);

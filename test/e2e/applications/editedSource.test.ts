@@ -33,7 +33,9 @@ test("Edited sources do not pass for the code in force, and a refusal before the
   symlinkSync(join(REPOSITORY, "node_modules", "zod"), join(root, "node_modules", "zod"));
   writeFileSync(join(root, "package.json"), '{"type":"module","cairn":{"application":"./payments.ts"}}');
   writeSource("define(5)");
-  expect(cairn(`testnet net --producers 1 --followers 1 --base-port ${BASE_PORT}`)).toMatchObject({ status: 0 });
+  expect(cairn(`testnet net --trusted --producers 1 --followers 1 --base-port ${BASE_PORT}`)).toMatchObject({
+    status: 0,
+  });
   const network = NetworkProcesses.openDirectory(join(root, "net"), BASE_PORT);
   const [producer, follower] = network.nodes;
   onTestFinished(async () => {

@@ -68,7 +68,7 @@ step("The trial refuses the migration; with --force the chain skips the version,
   write("src/first.ts", FIRST);
   write(FILE, FIRST);
   const shape = ["--producers", "1", "--followers", "0", "--base-port", `${BASE_PORT}`];
-  expect(cairn("testnet", "net", ...shape)).toMatchObject({ status: 0 });
+  expect(cairn("testnet", "net", "--trusted", ...shape)).toMatchObject({ status: 0 });
   const network = NetworkProcesses.openDirectory(join(root, "net"), BASE_PORT);
   const [node] = network.nodes as [NetworkProcesses["nodes"][number]];
   const install = async (source: string): Promise<void> => {

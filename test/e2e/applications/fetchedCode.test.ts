@@ -56,7 +56,7 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   };
   const { root, port, run, cairn, installedIn } = await folderWith(files);
   expect((await run("init early --application files/unfit")).err).toContain("cannot be loaded");
-  await cairn(`testnet net --producers 3 --application files/trusted --base-port ${port}`);
+  await cairn(`testnet net --producers 3 --application files/trusted --trusted --base-port ${port}`);
   const dirOf = (i: number): string => join(root, "net", `node${i}`);
   backdateRules([0, 1, 2].map(dirOf), 5, library);
   const [a, b, c] = (await Promise.all([0, 1, 2].map((i) => start(dirOf(i))))) as [Started, Started, Started];
@@ -170,7 +170,7 @@ test("nobody names isolated code to join a private chain, or to restore, import 
 test("a node fetches the trusted code of its genesis, and does not run it without consent", async () => {
   const trusted = packedToy(1);
   const { root, cairn, places } = await folderWith({ trusted });
-  await cairn(`init a --application files/trusted ${places(0)} --yes`);
+  await cairn(`init a --application files/trusted --trusted --open ${places(0)}`);
   cpSync(join(root, "a", "genesis.json"), join(root, "genesis.json"));
   await cairn(`join b genesis.json --yes ${places(1)}`);
   const a = await start(join(root, "a"));
@@ -182,7 +182,7 @@ test("a node fetches the trusted code of its genesis, and does not run it withou
 test("exports of consecutive periods have the code of an upgrade in a later one", { tags: ["release"] }, async () => {
   const files = { one: isolatedToy(1, 1), two: isolatedToy(2, 2) };
   const { root, cairn, places, installedIn } = await folderWith(files);
-  await cairn(`init a --application files/one ${places(0)} --yes`);
+  await cairn(`init a --application files/one ${places(0)}`);
   cpSync(join(root, "a", "genesis.json"), join(root, "genesis.json"));
   const a = await start(join(root, "a"));
   const height = await write(a);

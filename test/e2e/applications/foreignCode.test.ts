@@ -179,9 +179,10 @@ step("After the test's own import, testChain runs the application in Node.js onl
   expect(takeTrace()).toContain("modern");
 });
 
-step("A chain that begins with source files has trusted code, and the command says so", async () => {
-  const { err } = await answerOfBuilt(["init", "trusting", "--application", "./first.ts"], root);
-  expect(err).toContain("first.ts is not packed, so it is trusted code");
+step("A chain that begins with source files runs them in Node.js only with --trusted", async () => {
+  await cairn("init packing --application ./first.ts");
+  expect(takeTrace()).toBe("");
+  await answerOfBuilt(["init", "trusting", "--application", "./first.ts", "--trusted"], root);
   expect(takeTrace()).toBe("modern legacy ");
 });
 
@@ -191,7 +192,7 @@ step(
     write("node_modules/hasher/index.js", 'exports.hash = require("node:crypto").hash;');
     write("hashing.ts", `${HEAD}import "hasher"; export default application("hashing", { rows: collection() });`);
     await cairn("pack hashing.ts --trusted --out hashing.cairn");
-    await cairn("init hashing --application hashing.cairn");
+    await cairn("init hashing --application hashing.cairn --trusted");
     await cairn("backup create hashing copy");
     const verify = "backup verify copy --application ./hashing.ts";
     renameSync(join(root, "hashing.cairn"), join(root, "hidden"));

@@ -46,7 +46,7 @@ test(
       await cairn("pack ./faulty.js --trusted --out faulty.cairn"),
       await cairn("pack ./second.js --trusted"),
     ];
-    await cairn(`testnet net --producers 3 --application ./first.js --base-port ${port}`);
+    await cairn(`testnet net --producers 3 --application ./first.js --trusted --open --base-port ${port}`);
     const dirOf = (i: number): string => join(root, "net", `node${i}`);
     const [a, b, c] = (await Promise.all([0, 1, 2].map((i) => start(dirOf(i))))) as [Started, Started, Started];
     const write = async (operation: object): Promise<void> => {

@@ -1,6 +1,6 @@
 /** One relay between a pair's chain and a common chain, through everything that happens to them in a year. */
 // @module-tag release
-import { copyFileSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, expect } from "vitest";
@@ -121,6 +121,7 @@ step("Both chains are founded, and the pair's chain is registered", async () => 
     await cairn(`found --name ${name} --application ${name}-1.cairn`, ...files, ...flags);
     renameSync(join(root, "genesis.json"), join(root, `${name}.json`));
     for (const each of members) await cairn(`join ${each} ${name}.json --yes`);
+    rmSync(join(root, "genesis.state"), { force: true });
   }
   await Promise.all([hub.start(), north.start(PRUNING), south.start(PRUNING)]);
   const registration = { chain: "pair", genesis: readGenesis("north"), members: ["north", "south"] };

@@ -59,7 +59,7 @@ async function fillChain(holder: NodeProcess): Promise<void> {
   const { submit } = new CairnClient(holder.url).for("papers", { signer: readAdminKey(holder.node.dir) });
   await submit.ask({ document: await upload(10) });
   const { result } = await submit.ask({ document: await upload(10) });
-  await run(`backup create ${holder.url} backup`);
+  await run(`backup create ${holder.url} backup --genesis genesis.json`);
   await submitWithAdminApproval(holder, { approve: { request: result.request } }, "bob.key");
   await submitWithAdminApproval(holder, { erase: { id: erased.id } });
   const { height } = (await holder.fetchStatus()).irreversible;
@@ -88,7 +88,7 @@ beforeAll(async () => {
   } finally {
     await consortium.stopAll("SIGKILL");
   }
-  await run(`backup create ${HOLDER} backup`);
+  await run(`backup create ${HOLDER} backup --genesis genesis.json`);
   await run("backup verify backup --audit audit");
   cpSync(at("genesis.json"), at("safe", "genesis.json"));
 }, 600_000);
@@ -171,7 +171,7 @@ test.each(Object.keys(DAMAGES))(
 test("The next run repairs lost documents and code without a check", async () => {
   copyBackup();
   for (const name of ["documents/held", "documents/waiting", "code"]) remove(at("copy", name));
-  expect(await cairn(`backup create ${HOLDER} copy`)).toMatchObject({ status: 0 });
+  expect(await cairn(`backup create ${HOLDER} copy --genesis genesis.json`)).toMatchObject({ status: 0 });
   await expectWholeRestore("repaired");
 });
 

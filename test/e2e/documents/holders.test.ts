@@ -104,10 +104,10 @@ async function followDocument(consortium: Consortium, basePort: number): Promise
 
   const backUp = () =>
     Promise.all([
-      cairn(`backup create ${sender.url} backup0 --token ${TOKEN}`),
+      cairn(`backup create ${sender.url} backup0 --genesis genesis.json --token ${TOKEN}`),
       cairn("backup create node1/node backup1"),
     ]);
-  await expect(cairn(`backup create ${sender.url} backup0`)).rejects.toMatchObject({
+  await expect(cairn(`backup create ${sender.url} backup0 --genesis genesis.json`)).rejects.toMatchObject({
     code: 1,
     stderr: expect.stringMatching(/the blocks are saved.*--token/),
   });

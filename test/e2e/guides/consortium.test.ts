@@ -31,8 +31,8 @@ step("Three organisations found a private BFT chain, and see the same fingerprin
   expect(said).toMatch(/access +private/);
   expect(said).toMatch(/consensus +bft/);
   const bob = (await of("west").type("cairn keys show bob.key")).trim();
-  expect(said).toMatch(new RegExp(`initial state .*"west".*"bob":"${bob}"`));
-  expect(said).toContain("send it and registry-1.cairn to every member");
+  expect(said).toMatch(new RegExp(`organisation +west: .*"bob":"${bob}"`));
+  expect(said).toContain("send it, genesis.state and registry-1.cairn to every member");
 });
 
 step("A certificate is valid on another organisation's node, and an outsider checks its proof", async () => {
@@ -82,7 +82,8 @@ step("A producer votes with its new key", async () => {
 
 step("A removed member and an outsider get no block, and have no link", async () => {
   const outsider = of("outsider");
-  copyFileSync(join(of("north").dir, "registry-2.cairn"), join(outsider.dir, "registry-2.cairn"));
+  for (const file of ["registry-2.cairn", "genesis.state"])
+    copyFileSync(join(of("north").dir, file), join(outsider.dir, file));
   await outsider.type("cairn member node --name $ME --address $ADDRESS");
   await outsider.type("cairn join node genesis.json --application registry-2.cairn --follower");
   await outsider.type("cairn start node 2>>cairn.log &");

@@ -57,7 +57,7 @@ export const NOT_RUN: readonly NotRun[] = [
   {
     guide: "producers",
     commands: ["cairn followers admit DIR ", "cairn producers propose DIR --private"],
-    reason: "The guide's other commands use an open chain. The other test types these after an upgrade.",
+    reason: "The guide's other commands use a private chain. The other test types these after an upgrade.",
     coveredBy: "test/e2e/upgrade.test.ts",
   },
   {

@@ -86,10 +86,10 @@ step("The history of a key names its author, and a proof shows that author to ou
   await inspect.follow("Continue an audit");
 });
 
-step("A follower fetches the chain, and a producer admits it", async () => {
+step("A producer admits a follower, which fetches the chain", async () => {
   await follower.follow("Start from the genesis");
-  await expect.poll(() => valueAt(26641, "invoice/117")).toContain("paid");
   expect(await follower.follow("Join a private chain")).toContain("auditor");
+  expect(await valueAt(26641, "invoice/117")).toContain("paid");
 });
 
 step("A follower from a snapshot serves HTTPS, and asks for a token", async () => {
@@ -125,6 +125,7 @@ step("An operator reads the settings, passes the lead, bans a peer and rejects a
   expect(await terminal.type(`cairn blocks reject ${block}`)).toContain("rejected abab");
   await terminal.type(`cairn blocks accept ${block}`);
   await terminal.stop("start follower");
+  expect(await follower.follow("Revoke an admission")).toContain("revoked auditor");
 });
 
 step("A backup and an export become nodes", async () => {

@@ -110,7 +110,7 @@ test("A frozen project packs to the same bytes with the line endings of Windows,
 
 test("A node that cairn init has made outside the project finds the application from its own folder", async () => {
   const [project, dir, port] = [await makeProject(), join(makeHome(), "node"), await reservePorts()];
-  await cairn(project, ["init", dir]);
+  await cairn(project, ["init", dir, "--trusted"]);
   await start(dir, ["start", ".", "--listen", `127.0.0.1:${port}`, "--http", `127.0.0.1:${port + 1}`]).says(
     /^listening/m,
   );

@@ -42,7 +42,16 @@ mkdirSync(dir);
 createChainDatabase(dir, { chainId: genesis.chainId, record: createInitialVoteRecord(genesis, payments).value });
 const onFatal = (error: Error) => expect.unreachable(error.message);
 const key = generateNodeKey();
-const follower = await startNode({ dir, config, genesis, key, application: payments, log: SILENT, onFatal });
+const follower = await startNode({
+  dir,
+  config,
+  genesis,
+  key,
+  application: payments,
+  withoutSandbox: true,
+  log: SILENT,
+  onFatal,
+});
 const http = await startHttp(follower.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
 afterAll(async () => {
   await http.close();

@@ -35,7 +35,7 @@ async function founded() {
   const root = scratchDirectory();
   for (const [name, { bytes }] of Object.entries({ FIRST, OTHER, SECOND })) writeFileSync(join(root, name), bytes);
   const cairn = (words: string) => answerOf(words.split(" "), root);
-  expect(await cairn(`init a --application ./FIRST --listen ${ADDRESS}`)).toMatchObject({ status: 0 });
+  expect(await cairn(`init a --application ./FIRST --trusted --listen ${ADDRESS}`)).toMatchObject({ status: 0 });
   const dir = join(root, "a");
   const replaceCode = (by: Packed): void => {
     removeCode(dir, "installed", FIRST.code);
@@ -110,7 +110,7 @@ test("A node that stops right after the move to packed code needs no source file
   const root = scratchDirectory();
   const dir = join(root, "a");
   writeFileSync(join(root, "toy.mjs"), FIRST.modules[0]!.text);
-  await answerOf(`init a --application ./toy.mjs --listen ${ADDRESS} --http 127.0.0.1:0`.split(" "), root);
+  await answerOf(`init a --application ./toy.mjs --trusted --listen ${ADDRESS} --http 127.0.0.1:0`.split(" "), root);
   writeCode(dir, "installed", FIRST);
   writeFileSync(join(root, "FIRST"), FIRST.bytes);
   const node = await startServing(dir);
@@ -146,7 +146,7 @@ test.for<[string, (text: string) => string | Buffer]>([
     const refused = await cairn(`join b a/genesis.json --application ./OTHER${flags}`);
     expect(refused).toMatchObject({ status: 2, err: expect.stringContaining(`the genesis names (${FIRST.code})`) });
   }
-  expect(await cairn("join b a/genesis.json --application ./FIRST")).toMatchObject({ status: 0 });
+  expect(await cairn("join b a/genesis.json --application ./FIRST --yes")).toMatchObject({ status: 0 });
   expect(listCodeHashesByAge(join(root, "b"), "installed")).toEqual([FIRST.code]);
 });
 
@@ -176,7 +176,7 @@ test("a chain that continues a chain with packed code names that code, and its n
   const { former } = JSON.parse((await cairn("keys rotate a --force --json")).out);
   const recovered = await cairn(`recover a --lost ${former} --producer ${key},b,127.0.0.1:1 --confirm`);
   expect(recovered, recovered.err).toMatchObject({ status: 0 });
-  const joined = await cairn("join b recovered/genesis.json --application recovered/application.cairn");
+  const joined = await cairn("join b recovered/genesis.json --application recovered/application.cairn --yes");
   expect(joined, joined.err).toMatchObject({ status: 0 });
   expect((await start(join(root, "b"))).producerSet().terms.code).toBe(FIRST.code);
 });

@@ -35,7 +35,7 @@ function pack(version: number, text: string) {
 test("A trusted version with logins passes its trial only with rules 8", async () => {
   const root = scratchDirectory();
   writeFileSync(join(root, "toy.cairn"), pack(1, FIRST).bytes);
-  await answerOf(`init a --application ./toy.cairn --listen ${ADDRESS}`.split(" "), root);
+  await answerOf(`init a --application ./toy.cairn --trusted --listen ${ADDRESS}`.split(" "), root);
   backdateRules([join(root, "a")], 7);
   const second = pack(2, SECOND);
   writeCode(join(root, "a"), "installed", second);

@@ -17,14 +17,14 @@ test.each([
   expect([...listAccessProblems({ isPrivate, tokenFor, isHttpPublic })].map(({ code }) => code)).toEqual(codes);
 });
 
-test("The doctor warns of closed HTTP on an open chain, and not on a chain of init --private", async () => {
+test("The doctor warns of closed HTTP on an open chain, and not on a private one", async () => {
   const [root, port] = [scratchDirectory(), await reservePorts()];
   const run = (words: string) => answerOf(words.split(" "), root);
   const findings = async (dir: string, flag: string): Promise<string> => {
     await run(`init ${dir} ${flag} --application kv --listen 127.0.0.1:${port} --http 127.0.0.1:${port + 1}`);
     return (await run(`doctor ${dir} --token ${"a".repeat(32)} --set http.readWithoutToken=false`)).out;
   };
-  expect(await findings("open", "--engine raft")).toMatch(/warning +access +HTTP needs a token, but the chain is open/);
+  expect(await findings("open", "--open")).toMatch(/warning +access +HTTP needs a token, but the chain is open/);
   expect(await findings("closed", "--private")).toMatch(/^(?!.*\baccess\b).*is consistent/s);
 });
 

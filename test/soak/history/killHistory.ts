@@ -76,7 +76,7 @@ async function killJoin(scene: Scene): Promise<void> {
 }
 
 async function killBackup({ killer, backup, source }: Scene): Promise<void> {
-  const create = ["backup", "create", source.url, backup];
+  const create = ["backup", "create", source.url, backup, "--genesis", join(source.node.dir, "genesis.json")];
   const ms = await time(create);
   rmSync(backup, { recursive: true });
   await killer.killCommand("backup create", create, ms / 2, () => watchChange(backup));

@@ -3,14 +3,12 @@ import { hash } from "node:crypto";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { application, collection } from "../../../src/application/index.ts";
-import { loadPackedApplication } from "../../../src/runtime/loading/loadApplication.ts";
-import { readPacked } from "../../../src/runtime/loading/packedFile.ts";
-import { unwrapOrFail } from "../../../src/system/failure.ts";
 import { openInstalledCode } from "../../../src/directory/findApplication.ts";
-import { FIRST_STATE_FILE, getGenesisStatePath } from "../../../src/directory/genesisStateFile.ts";
-import { toGenesis } from "../../../src/directory/genesisFile.ts";
-import { importGenesisState } from "../../../src/node/disk/rebuildState.ts";
-import { GenesisStateBuilder } from "../../../src/snapshot/genesisStateBuilder.ts";
+import { getGenesisStatePath } from "../../../src/directory/genesisStateFile.ts";
+import { SnapshotReader } from "../../../chain/snapshot.ts";
+import { toBinaryString } from "../../../base/bytes.ts";
+import { StoredSnapshot } from "../../../src/storage/storedSnapshot.ts";
+import { GenesisStateBuilder } from "../../../src/directory/genesisStateBuilder.ts";
 import { FILE_MODES } from "../../../src/system/ownership.ts";
 import { PACKAGE, writeProject } from "../../../tools/bench/project.ts";
 import { ensureCachedChain } from "../../../tools/bench/years/chainCache.ts";
@@ -49,7 +47,7 @@ export function provideRegistry(options: Pick<SoakOptions, "dir" | "entries" | "
       followers: 0,
       basePort: options.port,
       module: writeFirstVersion(),
-      onFounded: (genesisFile, packedFile) => addCertificates(genesisFile, packedFile, options),
+      onFounded: (genesisFile) => addCertificates(genesisFile, options),
     });
     options.note("  making state.db");
     await makeDatabases(nodes.map(({ node }) => node.dir));
@@ -70,7 +68,6 @@ async function makeDatabases(dirs: readonly string[]): Promise<void> {
   const directories = dirs.map(openDirectory);
   const [{ dir, genesis }] = directories;
   const code = openInstalledCode(genesis.application.name, undefined, dir).application;
-  await importGenesisState(dir, toGenesis(genesis), code, join(dir, FIRST_STATE_FILE));
   const keys = directories.map(({ key }) => key);
   const filler = await OfflineChainBuilder.open({ dir, genesis, application: code, keys, view: 1 });
   try {
@@ -80,14 +77,9 @@ async function makeDatabases(dirs: readonly string[]): Promise<void> {
   }
 }
 
-/** Moves the initial state into genesis.state. The certificates are written outside the engine, which is much faster. */
-function addCertificates(
-  genesisFile: string,
-  packedFile: string,
-  { entries, note }: Pick<SoakOptions, "entries" | "note">,
-): void {
+/** Adds the certificates to genesis.state. They are written outside the engine, which is much faster. */
+function addCertificates(genesisFile: string, { entries, note }: Pick<SoakOptions, "entries" | "note">): void {
   const genesis = JSON.parse(readFileSync(genesisFile, "utf8"));
-  const { initialState, ...named } = genesis.application;
   const certificates = collection<ReturnType<typeof describeCertificate>["stored"]>()
     .index("issuedAt", ({ issuedAt }) => issuedAt)
     .index("document", ({ documentHash }) => documentHash);
@@ -100,15 +92,15 @@ function addCertificates(
   });
   const state = new GenesisStateBuilder();
   try {
-    unwrapOrFail(loadPackedApplication(unwrapOrFail(readPacked(packedFile)))).initialize(
-      initialState,
-      state,
-      1,
-      genesis.rules,
-    );
+    {
+      using founded = StoredSnapshot.open(getGenesisStatePath(genesisFile));
+      const reader = new SnapshotReader();
+      for (const part of founded.readParts())
+        for (const { key, value } of reader.add(part).value) state.put(toBinaryString(key), value);
+    }
     filler.initialize(null, state, 1);
     const stateFile = state.write(getGenesisStatePath(genesisFile), FILE_MODES.ownerOnly);
-    writeFileSync(genesisFile, JSON.stringify({ ...genesis, application: { ...named, stateFile } }));
+    writeFileSync(genesisFile, JSON.stringify({ ...genesis, application: { ...genesis.application, stateFile } }));
   } finally {
     state.close();
   }

@@ -3,7 +3,7 @@
  */
 import { join } from "node:path";
 import { OrderWorkload } from "../../consortium/orderWorkload.ts";
-import { Consortium } from "../../consortium/consortium.ts";
+import { listTrustFlags, Consortium } from "../../consortium/consortium.ts";
 import { NetworkProcesses, type NodeProcess, runProgram } from "../../network/processes.ts";
 import { type Client, COMMAND, importClientLibrary, readVersion } from "../comparison/checkouts.ts";
 import { makeOrder, ORDERS } from "../orders.ts";
@@ -30,9 +30,11 @@ export async function createCairnSystem(name: string, checkout: string, kind: ke
   const command = join(checkout, COMMAND);
   const client = await importClientLibrary(checkout);
   const { engine, producers } = NETWORKS[kind];
+  // The flag leaves a packed file of isolated code as it is.
+  const trust = await listTrustFlags(command);
   const prepare = async ({ dir, basePort }: ClusterLocation, application: string, writer: Writer): Promise<Cluster> => {
     const flags = `--engine ${engine} --producers ${producers} --followers 0 --base-port ${basePort}`;
-    const args = [command, "testnet", "network", ...flags.split(" "), "--application", application];
+    const args = [command, "testnet", "network", ...flags.split(" "), "--application", application, ...trust];
     await runProgram(process.execPath, args, { cwd: dir });
     const { nodes } = NetworkProcesses.openDirectory(join(dir, "network"), basePort);
     return makeCluster(nodes, command, async (url) => ({ write: await writer(client, url) }));

@@ -11,6 +11,9 @@ const EXTRA_IN_FLIGHT_MAX = 4;
 /** Typical size of a signed transfer in bytes. */
 export const TRANSFER_BYTES = 350;
 
+const ISSUER = generateNodeKey();
+export const BANK_INITIAL_STATE = { issuer: ISSUER.publicKey };
+
 export function readAccountsTemplateSource(): string {
   return readFileSync(join(PACKAGE, "templates", "payments", "src", "application.ts"), "utf8");
 }
@@ -34,15 +37,14 @@ export class TransferWorkload {
     }));
   }
 
-  /** Funds all accounts: a new issuer account issues the money and sends it to each account. */
+  /** Funds all accounts: the issuer issues the money and sends it to each account. */
   async fundAccounts(url: string): Promise<void> {
-    const issuer = generateNodeKey();
     const amount = 1_000_000_000;
     const gifts = this.#owners.map(({ key }, sequence) => ({ send: { to: key.publicKey, amount, sequence } }));
     const operations = [{ issue: { amount: amount * gifts.length } }, ...gifts];
     const client = new LoadClient(url);
     const results = await client.submitBatch(
-      operations.map((operation) => this.#sign(issuer, [operation])),
+      operations.map((operation) => this.#sign(ISSUER, [operation])),
       "irreversible",
       TIMEOUT_MS,
     );

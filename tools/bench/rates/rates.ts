@@ -15,8 +15,8 @@ import { formatRowsAsMarkdown, takeTurns, withScratchDir } from "../runner.ts";
 import { type Limits, measureHardwareBaseline } from "../hardwareBaseline.ts";
 import { combineRuns, measureThroughput, type ThroughputRow, type ThroughputSettings } from "../throughput.ts";
 import { warmUpFor } from "../warmUp.ts";
-import { readAccountsTemplateSource, TransferWorkload } from "./bank.ts";
 import { fetchAsOwner } from "../../network/fetchAsOwner.ts";
+import { BANK_INITIAL_STATE, readAccountsTemplateSource, TransferWorkload } from "./bank.ts";
 
 export interface NetworkSpec {
   readonly engine: EngineName;
@@ -83,7 +83,7 @@ export async function measureRates(plan: RatesPlan): Promise<RatesReport> {
   for (const { subject, turn, label } of takeTurns(measured, turns)) {
     const { spec, cells } = subject;
     logProgress(`${label}: ${spec.engine}, ${spec.producers} producers`);
-    await withCluster({ ...spec, basePort, source }, async (leader, network) => {
+    await withCluster({ ...spec, basePort, source, initialState: BANK_INITIAL_STATE }, async (leader, network) => {
       const measure = await warmUpCluster(plan, leader, network);
       for (const { load, runs } of cells) for (let i = 0; i < repeat / turns; i++) runs.push(await measure(load));
       if (turn === turns && spec === networks.at(-1)) resources = await measureResources(network);

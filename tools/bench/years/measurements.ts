@@ -119,7 +119,8 @@ export class AgedChainBenchmark {
     const flags = canAudit ? ["--audit", await this.#createInitialAudit()] : [];
     await this.#writeWhile((written) => written < NIGHTLY_BLOCKS);
     const stopwatch = startStopwatch();
-    await this.#runCli("backup", "create", this.#source.url, this.#backup);
+    const genesis = join(this.#source.node.dir, "genesis.json");
+    await this.#runCli("backup", "create", this.#source.url, this.#backup, "--genesis", genesis);
     await this.#runCli("backup", "verify", this.#backup, ...flags);
     this.#options.report("nightly backup with its check", stopwatch());
   }
@@ -196,7 +197,8 @@ export class AgedChainBenchmark {
   async #ensureBackup(): Promise<Figures> {
     if (this.#firstBackup !== undefined) return this.#firstBackup;
     const stopwatch = startStopwatch();
-    await this.#runCli("backup", "create", this.#source.url, this.#backup);
+    const genesis = join(this.#source.node.dir, "genesis.json");
+    await this.#runCli("backup", "create", this.#source.url, this.#backup, "--genesis", genesis);
     return (this.#firstBackup = stopwatch());
   }
 

@@ -1,6 +1,6 @@
 /**
- * The state with which a new chain begins, if it is too large for the genesis. The application writes it into a temporary
- * database, from which `genesis.state` is made. The same entries always give the same file.
+ * The state with which a new chain begins. The application writes it into a temporary database, from
+ * which `genesis.state` is made. The same entries always give the same file.
  */
 import Database from "better-sqlite3";
 import { closeSync, renameSync, rmSync } from "node:fs";
