@@ -1,5 +1,5 @@
-# A producer in Kubernetes. docs/guides/follower.md, "Run in Kubernetes", explains it. It needs a token:
-#   kubectl create secret generic cairn --from-literal=token="$(openssl rand -hex 16)"
+# A producer in Kubernetes. docs/guides/follower.md, "Run in Kubernetes", explains it. It also makes the Secret
+# cairn-http, with the tokens and the TLS certificate.
 # On an empty volume the pod waits for its operator, so a lost volume never starts a node by itself. The image is the one that the
 # guide builds, so load it into the cluster, or name your registry in both places.
 apiVersion: v1
@@ -20,7 +20,7 @@ metadata:
   name: cairn-producer
 spec:
   selector: { app: cairn-producer }
-  ports: [{ name: http, port: 26601 }]
+  ports: [{ name: https, port: 26601 }]
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -73,10 +73,13 @@ spec:
           env:
             - { name: CAIRN_P2P_LISTEN, value: "0.0.0.0:26600" }
             - { name: CAIRN_HTTP_LISTEN, value: "0.0.0.0:26601" }
-            - { name: CAIRN_HTTP_TOKEN, valueFrom: { secretKeyRef: { name: cairn, key: token } } }
-            - { name: CAIRN_HTTP_READ_WITHOUT_TOKEN, value: "false" }
-            # For commands under kubectl exec.
-            - { name: CAIRN_TOKEN, valueFrom: { secretKeyRef: { name: cairn, key: token } } }
+            - { name: CAIRN_HTTP_TOKENS_FILE, value: /http/tokens }
+            - { name: CAIRN_HTTP_CERTIFICATE, value: /http/tls.crt }
+            - { name: CAIRN_HTTP_CERTIFICATE_KEY, value: /http/tls.key }
+            # For commands under kubectl exec, which find the node's local token under HOME.
+            - { name: HOME, value: /tmp }
+            - { name: CAIRN_URL, value: "https://127.0.0.1:26601" }
+            - { name: NODE_EXTRA_CA_CERTS, value: /http/ca.crt }
             # Three quarters of the container's memory.
             - { name: CAIRN_NODE_MEMORY_MEGABYTES, value: "1536" }
             - { name: NODE_COMPILE_CACHE, value: /tmp/cache }
@@ -85,18 +88,20 @@ spec:
             requests: { cpu: "1", memory: 2Gi }
             limits: { memory: 2Gi }
           livenessProbe:
-            httpGet: { path: /health/live, port: 26601 }
+            httpGet: { path: /health/live, port: 26601, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /health/ready, port: 26601 }
+            httpGet: { path: /health/ready, port: 26601, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 5
           securityContext: { readOnlyRootFilesystem: true, allowPrivilegeEscalation: false }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: http, mountPath: /http, readOnly: true }
             - { name: tmp, mountPath: /tmp }
       volumes:
+        - { name: http, secret: { secretName: cairn-http, defaultMode: 0440 } }
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:

@@ -1,7 +1,5 @@
-# Followers of a chain in Kubernetes. docs/guides/follower.md, "Run in Kubernetes", explains it. They need a token,
-# and the folder founding with genesis.json, and with genesis.state if the chain has that file:
-#   kubectl create configmap cairn --from-file=founding
-#   kubectl create secret generic cairn --from-literal=token="$(openssl rand -hex 16)"
+# Followers of a chain in Kubernetes. docs/guides/follower.md, "Run in Kubernetes", explains it. It also makes their
+# Secrets: cairn-founding with the genesis, and cairn-http with the tokens and the TLS certificate.
 # The nodes fetch isolated code from their peers. The image is the one that the guide builds, so load it into the cluster, or
 # name your registry in both places.
 apiVersion: v1
@@ -21,10 +19,10 @@ metadata:
   name: cairn
 spec:
   # A request for a private document is signed for one node, and an upload lies on one node. So each client stays with one.
-  # To reach the uploads of both, list http://cairn-0.cairn-peers:26601 and http://cairn-1.cairn-peers:26601 in ownNodes.
+  # To reach the uploads of both, list https://cairn-0.cairn-peers:26601 and https://cairn-1.cairn-peers:26601 in ownNodes.
   sessionAffinity: ClientIP
   selector: { app: cairn }
-  ports: [{ name: http, port: 26601 }]
+  ports: [{ name: https, port: 26601 }]
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -58,7 +56,7 @@ spec:
             - sh
             - -ec
             - |
-              test -e /data/node.key || cairn join /data /chain/genesis.json --name "$HOSTNAME"
+              test -e /data/node.key || cairn join /data /chain/genesis.json --name "$HOSTNAME" --yes
               chmod 600 /data/node.key /data/config.toml
           securityContext: { readOnlyRootFilesystem: true, allowPrivilegeEscalation: false }
           volumeMounts:
@@ -73,10 +71,13 @@ spec:
             - { name: CAIRN_P2P_LISTEN, value: "0.0.0.0:26600" }
             - { name: CAIRN_P2P_PEERS, value: "cairn-peers:26600" }
             - { name: CAIRN_HTTP_LISTEN, value: "0.0.0.0:26601" }
-            - { name: CAIRN_HTTP_TOKEN, valueFrom: { secretKeyRef: { name: cairn, key: token } } }
-            - { name: CAIRN_HTTP_READ_WITHOUT_TOKEN, value: "false" }
-            # For commands under kubectl exec.
-            - { name: CAIRN_TOKEN, valueFrom: { secretKeyRef: { name: cairn, key: token } } }
+            - { name: CAIRN_HTTP_TOKENS_FILE, value: /http/tokens }
+            - { name: CAIRN_HTTP_CERTIFICATE, value: /http/tls.crt }
+            - { name: CAIRN_HTTP_CERTIFICATE_KEY, value: /http/tls.key }
+            # For commands under kubectl exec, which find the node's local token under HOME.
+            - { name: HOME, value: /tmp }
+            - { name: CAIRN_URL, value: "https://127.0.0.1:26601" }
+            - { name: NODE_EXTRA_CA_CERTS, value: /http/ca.crt }
             # Three quarters of the container's memory.
             - { name: CAIRN_NODE_MEMORY_MEGABYTES, value: "1536" }
             - { name: NODE_COMPILE_CACHE, value: /tmp/cache }
@@ -85,21 +86,23 @@ spec:
             requests: { cpu: "1", memory: 2Gi }
             limits: { memory: 2Gi }
           livenessProbe:
-            httpGet: { path: /health/live, port: 26601 }
+            httpGet: { path: /health/live, port: 26601, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /health/ready, port: 26601 }
+            httpGet: { path: /health/ready, port: 26601, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 5
           securityContext: { readOnlyRootFilesystem: true, allowPrivilegeEscalation: false }
           volumeMounts:
             - { name: data, mountPath: /data }
+            - { name: http, mountPath: /http, readOnly: true }
             - { name: tmp, mountPath: /tmp }
       volumes:
-        # A ConfigMap holds 1 MiB. Put a larger genesis.state on a volume beside genesis.json, and use this line instead:
+        - { name: http, secret: { secretName: cairn-http, defaultMode: 0440 } }
+        # A Secret holds 1 MiB. Put a larger genesis.state on a volume beside genesis.json, and use this line instead:
         # - { name: chain, persistentVolumeClaim: { claimName: cairn-chain, readOnly: true } }
-        - { name: chain, configMap: { name: cairn } }
+        - { name: chain, secret: { secretName: cairn-founding, defaultMode: 0440 } }
         - { name: tmp, emptyDir: {} }
   volumeClaimTemplates:
     - metadata:

@@ -1,5 +1,5 @@
 /**
- * Runs the commands of the Kubernetes manifests and of the systemd unit with bubblewrap: as an ordinary user, on a
+ * Runs the commands of the recipes for Kubernetes, Docker and systemd with bubblewrap: as an ordinary user, on a
  * read-only root, with only the recipe's volumes and variables, and in a network of their own.
  */
 // @module-tag release
@@ -18,12 +18,12 @@ import {
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { parseAllDocuments } from "yaml";
+import { blocksOf, commandsOf, readGuide } from "../e2e/guides/page.ts";
 import { answerOf } from "../fixtures/commandLine.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const USER = 1000;
-const TOKEN = "0123456789abcdef0123456789abcdef";
 const WAIT = { timeout: 120_000, interval: 250 };
 const read = (file: string): string => readFileSync(join(ROOT, file), "utf8");
 const canSandbox =
@@ -82,14 +82,33 @@ async function openMachine() {
   };
 }
 
-/** A program that prints the HTTP status of a request to the node, by the name of its Service. */
-const STATUS_SCRIPT = `const [, path, token] = process.argv;
+/** A program that prints the HTTP status of a request to the node. Under TLS it expects the name of the Service. */
+const STATUS_SCRIPT = `const [, scheme, request, token] = process.argv;
+  const [path, method = "GET"] = request.split(" ").reverse();
   const headers = { host: "cairn:26601", ...(token && { authorization: "Bearer " + token }) };
-  http.get("http://127.0.0.1:26601" + path, { headers }, (answer) => (console.log(answer.statusCode), process.exit()));`;
+  const onAnswer = (answer) => (console.log(answer.statusCode), process.exit());
+  require(scheme).request(scheme + "://127.0.0.1:26601" + path, { method, headers }, onAnswer).end();`;
+
+const GUIDE_LINES = blocksOf(readGuide("follower")).flatMap((block) => commandsOf(block).map(({ line }) => line));
+const findGuideLine = (start: string): string => GUIDE_LINES.find((line) => line.startsWith(start))!;
+
+/** Makes the tokens and the certificate by the commands of the guide. */
+function makeSecrets() {
+  const dir = scratchDirectory();
+  for (const start of ["(umask ", "openssl req "])
+    execFileSync("sh", ["-ec", findGuideLine(start)], { cwd: dir, stdio: "pipe" });
+  return { dir, token: readFileSync(join(dir, "app.token"), "utf8").trim() };
+}
+
+/** Expects that a program reads with its token, cannot administer the node, and gets nothing without the token. */
+function expectProgramRights(fetchStatus: (request: string, token?: string) => number, token: string): void {
+  expect([fetchStatus("/v1/blocks/0"), fetchStatus("/v1/blocks/0", token)]).toEqual([401, 200]);
+  expect(fetchStatus(`POST /v1/peers/${"ab".repeat(32)}/off`, token)).toBe(403);
+}
 
 /** Makes the volumes of a manifest's pod, as Kubernetes does for `fsGroup`. */
 async function openPod(manifest: string) {
-  const { spec } = parseAllDocuments(read(`packaging/${manifest}`))
+  const { spec } = parseAllDocuments(read(`packaging/${manifest}`), { version: "1.1" })
     .map((each) => each.toJS())
     .find(({ kind }) => kind === "StatefulSet").spec.template;
   expect(spec.securityContext).toMatchObject({ runAsUser: USER, runAsGroup: USER, fsGroup: USER });
@@ -100,21 +119,32 @@ async function openPod(manifest: string) {
     chmodSync(join(volumes, name), 0o2775);
   }
   mkdirSync(join(volumes, "data/lost+found"));
+  const secrets = makeSecrets();
+  const { secretName, defaultMode } = spec.volumes.find(({ name }) => name === "http").secret;
+  mkdirSync(join(volumes, "http"));
+  const creation = findGuideLine(`kubectl create secret generic ${secretName} `);
+  for (const [, key, file = key] of creation.matchAll(/--from-file=([\w.]+)(?:=(\S+))?/g)) {
+    cpSync(join(secrets.dir, file), join(volumes, "http", key));
+    chownSync(join(volumes, "http", key), 0, USER);
+    chmodSync(join(volumes, "http", key), defaultMode);
+  }
   const toSandbox = ({ volumeMounts, env = [], securityContext }): Sandbox => {
     expect(securityContext.readOnlyRootFilesystem).toBe(true);
     return {
       mounts: volumeMounts.flatMap(({ name, mountPath }) => [
-        name === "chain" ? "--ro-bind" : "--bind",
+        name === "chain" || name === "http" ? "--ro-bind" : "--bind",
         join(volumes, name),
         mountPath,
       ]),
-      env: { HOSTNAME: "cairn-0", ...Object.fromEntries(env.map(({ name, value }) => [name, value ?? TOKEN])) },
+      env: { HOSTNAME: "cairn-0", ...Object.fromEntries(env.map(({ name, value }) => [name, value])) },
     };
   };
   const [[init], [main]] = [spec.initContainers, spec.containers];
   const machine = await openMachine();
   const exec = (...command: string[]): string => machine.run(toSandbox(main), ...command);
-  const fetchStatus = (path: string, token = ""): number => Number(exec("node", "-e", STATUS_SCRIPT, path, token));
+  const fetchStatus = (request: string, token = ""): number =>
+    Number(exec("node", "-e", STATUS_SCRIPT, "https", request, token));
+  for (const probe of [main.livenessProbe, main.readinessProbe]) expect(probe.httpGet.scheme).toBe("HTTPS");
   return {
     volumes,
     main,
@@ -126,7 +156,7 @@ async function openPod(manifest: string) {
     async startNode(): Promise<ChildProcess> {
       const node = machine.start(toSandbox(main), "cairn", ...main.args);
       await expect.poll(() => fetchStatus(main.livenessProbe.httpGet.path), WAIT).toBe(200);
-      expect([fetchStatus("/v1/blocks/0"), fetchStatus("/v1/blocks/0", TOKEN)]).toEqual([401, 200]);
+      expectProgramRights(fetchStatus, secrets.token);
       const megabytes = (Number(/^(\d+)Gi$/.exec(main.resources.requests.memory)?.[1]) * 1024 * 3) / 4;
       expect(exec("cairn", "config", "show", "/data")).toMatch(new RegExp(`node.memoryMegabytes +${megabytes} `));
       return node;
@@ -154,6 +184,7 @@ describe.skipIf(!canSandbox)("The recipes, as an ordinary user on a read-only ro
     expect(await pod.runInit()).toEqual([0, null]);
     await pod.startNode();
     expect(pod.exec("cairn", "keys", "show", "/data")).toMatch(/^[0-9a-f]{64}\n$/);
+    expect(JSON.parse(pod.exec("cairn", "status", "--json")).node.name).toBe("cairn-0");
     expect(() => pod.exec("touch", "/opt/file")).toThrow(/Read-only/);
   });
 
@@ -168,7 +199,7 @@ describe.skipIf(!canSandbox)("The recipes, as an ordinary user on a read-only ro
     writeFileSync(join(founder, "north.member.json"), pod.execInInit(...print));
     await cairn(founder, "found north.member.json --name trade");
     cpSync(join(founder, "genesis.json"), join(pod.volumes, "tmp/founding/genesis.json"));
-    expect(pod.execInInit(...joinChain)).toContain("is a producer");
+    expect(pod.execInInit(...joinChain, "--yes")).toContain("is a producer");
     pod.execInInit(...finish);
     expect(await initialised).toEqual([0, null]);
     const node = await pod.startNode();
@@ -185,7 +216,31 @@ describe.skipIf(!canSandbox)("The recipes, as an ordinary user on a read-only ro
     expect(pod.exec("cairn", "kv", "get", "greeting")).toBe("hello\n");
   });
 
-  test("The systemd unit's command runs with only the unit's paths writable, which include a linked disk", async () => {
+  test("Docker's container serves a program with its token, and its health check and commands need none", async () => {
+    const host = scratchDirectory();
+    for (const name of ["data", "tmp"]) mkdirSync(join(host, name));
+    const secrets = makeSecrets();
+    cpSync(await foundChain(), join(host, "tmp/genesis.json"));
+    cpSync(join(secrets.dir, "tokens"), join(host, "tmp/tokens"));
+    execFileSync("chown", ["-R", `${USER}:${USER}`, host]);
+    const settings = `${read("packaging/Containerfile")} ${findGuideLine("docker run -d ")}`;
+    const container = {
+      mounts: ["/data", "/tmp"].flatMap((path) => ["--bind", join(host, path), path]),
+      env: Object.fromEntries(settings.matchAll(/(?:^ENV| -e) (\w+)=(\S+)/gm).map(([, ...pair]) => pair)),
+    };
+    const machine = await openMachine();
+    machine.run(container, "cairn", "join", "/data", "/tmp/genesis.json", "--yes");
+    const copy = findGuideLine("docker run --rm -i -v ").replace(/.* cairn (-c .*< )/, "sh $1/tmp/");
+    machine.run(container, "sh", "-c", copy);
+    machine.start(container, "cairn", "start", "/data");
+    await expect.poll(() => machine.run(container, "cairn", "status"), WAIT).toContain("trade");
+    expectProgramRights(
+      (request, token = "") => Number(machine.run(container, "node", "-e", STATUS_SCRIPT, "http", request, token)),
+      secrets.token,
+    );
+  });
+
+  test("The systemd unit's command runs with only the unit's paths writable, and its user's commands need no token", async () => {
     const unit = read("packaging/cairn.service");
     const readValue = (name: string): string => new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1] ?? "";
     const host = scratchDirectory();
@@ -196,9 +251,11 @@ describe.skipIf(!canSandbox)("The recipes, as an ordinary user on a read-only ro
     const bind = (path: string): string[] => ["--bind", join(host, path), path];
     const mounts = ["/var", "/mnt"].flatMap((path) => ["--ro-bind", join(host, path), path]);
     mounts.push(...[state, cache, "/tmp"].flatMap(bind));
-    const env = Object.fromEntries([readValue("Environment").replace("%C", "/var/cache").split("=")]);
+    // Both systemd and sudo take HOME from the user's entry.
+    const HOME = /^useradd .*--home-dir (\S+)/m.exec(read("docs/guides/operate.md"))![1];
+    const env = { HOME, ...Object.fromEntries([readValue("Environment").replace("%C", "/var/cache").split("=")]) };
     const machine = await openMachine();
-    machine.run({ mounts, env }, "cairn", "join", state, "/tmp/genesis.json");
+    machine.run({ mounts, env }, "cairn", "join", state, "/tmp/genesis.json", "--yes");
     symlinkSync("/mnt/disk", join(host, state, "documents"));
     const write = (): string => machine.run({ mounts, env }, "touch", `${state}/documents/file`);
     expect(write).toThrow(/Read-only/);
@@ -206,17 +263,6 @@ describe.skipIf(!canSandbox)("The recipes, as an ordinary user on a read-only ro
     mounts.push(...bind(readlinkSync(join(host, readValue("ReadWritePaths").replace(/^-/, "")))));
     write();
     machine.start({ mounts, env }, ...readValue("ExecStart").split(" "));
-    await expect
-      .poll(
-        () =>
-          machine.run(
-            { mounts, env },
-            "node",
-            "-e",
-            'fetch("http://127.0.0.1:26601/health/live").then(({ status }) => console.log(String(status)))',
-          ),
-        WAIT,
-      )
-      .toBe("200\n");
+    await expect.poll(() => machine.run({ mounts, env: { HOME } }, "cairn", "status"), WAIT).toContain("trade");
   });
 });

@@ -24,15 +24,15 @@ export const NOT_RUN: readonly NotRun[] = [
   },
   {
     guide: "follower",
-    commands: ["docker ", "export CAIRN_TOKEN="],
+    commands: ["docker "],
     reason:
       "Tests have no Docker. The other test runs the image's command and health check as process 1 of a namespace.",
     coveredBy: "test/installed/packaging.test.ts",
   },
   {
     guide: "follower",
-    commands: ["kubectl "],
-    reason: "Tests have no Kubernetes. The other test runs the containers of the manifests with bubblewrap.",
+    commands: ["(umask ", "openssl req ", "kubectl "],
+    reason: "Tests have no Kubernetes. The other test makes the secrets, and runs the pods with bubblewrap.",
     coveredBy: "test/installed/sandboxedRecipes.test.ts",
   },
   {
