@@ -37,11 +37,6 @@ export function getTermsInForce(configuration: Terms, first: Terms = {}): Presen
   return { ...terms, private: terms.private === true };
 }
 
-/** Whether a chain has private data, because its genesis or any of its configurations is private. */
-export function hasBeenPrivate(first: Terms, configurations: readonly (Terms | undefined)[]): boolean {
-  return [first, ...configurations].some((terms) => terms?.private === true);
-}
-
 /**
  * Returns the governance settings to store in the next configuration. Omits settings that have never changed, so that
  * equal configurations have equal hashes.

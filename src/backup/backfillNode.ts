@@ -189,7 +189,7 @@ async function linkOrCopy(from: string, to: string): Promise<void> {
     // The backup is on another file system, or on one without hard links.
   }
   await copyFile(from, unfinished, constants.COPYFILE_FICLONE);
-  chmodSync(unfinished, FILE_MODES.shared);
+  chmodSync(unfinished, FILE_MODES.ownerOnly);
   syncFile(unfinished);
   renameSync(unfinished, to);
 }

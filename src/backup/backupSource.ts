@@ -23,14 +23,11 @@ import { Archive, getSegmentDir } from "../storage/archive.ts";
 import type { VerifiedPageEntry } from "../../chain/history/historyPage.ts";
 import type { Frontier } from "../../chain/history/merkle.ts";
 import { findRangeContaining, type HeightRange, listGaps } from "../../chain/history/heightRanges.ts";
-import { hasBeenPrivate } from "../../chain/producers/chainTerms.ts";
-import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
 import { openChain, readNodeGenesis } from "../inspect/openChain.ts";
 import type { ChainSource } from "../inspect/source/chainSource.ts";
 
 /** The node from which a backup reads. It may prune or fetch old blocks meanwhile, so its missing ranges can change. */
-export interface BackupSource
-  extends Disposable, Pick<ChainSource, "listMissingRanges" | "isPrivate" | "findPackedCode"> {
+export interface BackupSource extends Disposable, Pick<ChainSource, "listMissingRanges" | "findPackedCode"> {
   /** The directory or URL, for messages. */
   readonly name: string;
   readonly genesis: GenesisFile;
@@ -101,11 +98,6 @@ export async function openBackupSource(dir: string): Promise<BackupSource> {
         .readEvidence()
         .map(({ producer, kind, bytes }) => ({ producer, kind, evidence: toBase64Url(bytes) })),
       listMissingRanges: async () => listGaps(chain.readFirstHeight() ?? 1, archive.ranges),
-      isPrivate: async () =>
-        hasBeenPrivate(
-          genesis.terms,
-          chain.readProducerSets().map(({ sets }) => decodeProducerSets(sets)?.current),
-        ),
       async *readBlocks(range) {
         for await (const batch of history.readInBatches(readEntries(history, range))) yield* batch;
       },

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { findRangeContaining, formatRanges, listGaps } from "../../chain/history/heightRanges.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { isEmptyDirectory } from "../system/emptyDirectory.ts";
-import { closeIfOpenToAll, makeDirectory } from "../system/ownership.ts";
+import { guardDataDirectory, makeDataDirectory } from "../system/ownership.ts";
 import { TEMPORARY_SUFFIX } from "../system/atomicFile.ts";
 import { addBlocks, addLastBlockCertificate, addReceipts, requireSameLastBlock } from "./addBlocks.ts";
 import {
@@ -62,6 +62,7 @@ export async function createBackup(
   const rebuild = () => rebuildManifest(folder, (done) => onProgress({ step: "rebuilds", done, total: 0 }));
   if (!existsSync(join(folder, MANIFEST_FILE)) && (await rebuild()) === undefined)
     await createBackupFolder(source, folder);
+  guardDataDirectory(folder);
   using _lock = acquireLock(folder);
   const salvaged = await rebuild();
   // Give up if a block file is damaged too: without the manifest, the blocks that it contained are unknown.
@@ -193,8 +194,7 @@ async function createBackupFolder(source: BackupSource, folder: string): Promise
   if (existsSync(folder) && !isEmptyDirectory(folder, IGNORED_FILE_NAMES))
     throw new BackupError(`${folder} is not empty, and has no ${MANIFEST_FILE}; choose a new or empty folder`);
   if ((await source.listMissingRanges()).length === 0) requireInitialStateFile(source);
-  makeDirectory(folder, source.genesis.terms.private);
-  if (await source.isPrivate()) closeIfOpenToAll(folder);
+  makeDataDirectory(folder);
 }
 
 /** Writes an empty manifest first, so that a run after a crash recognizes the folder as a backup. */

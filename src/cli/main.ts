@@ -3,6 +3,7 @@ import { type Command, CommanderError, InvalidArgumentError } from "@commander-j
 import { redactSecrets, toPrintable } from "../system/displayText.ts";
 import { getErrorMessage, getFirstError } from "../system/systemError.ts";
 import { Failure } from "../system/failure.ts";
+import { restrictNewFiles } from "../system/ownership.ts";
 import { EXIT, EXIT_BY_KIND, type ExitStatus, toFailure } from "./error.ts";
 import { moveSubcommandFirst } from "./inspect/argumentOrder.ts";
 import { makeProgram } from "./program.ts";
@@ -21,6 +22,7 @@ export async function main(argv: readonly string[]): Promise<number> {
     assertUtf8Arguments(argv);
     const [first = "", ...rest] = argv;
     if (Object.hasOwn(TOOL_COMMANDS, first)) return await (await TOOL_COMMANDS[first]!()).run(rest);
+    restrictNewFiles();
     rejectCommandSynonym(first, rest[0]);
     let status: ExitStatus = EXIT.ok;
     const program = makeProgram((ended) => (status = ended));

@@ -12,7 +12,7 @@ import { getSystemErrorCode } from "../system/systemError.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
 import { getInitialVersions, type GenesisFile } from "./genesisFile.ts";
 import { readLossyText } from "../system/textFile.ts";
-import { makeDirectory } from "../system/ownership.ts";
+import { guardDataDirectory, makeDirectory } from "../system/ownership.ts";
 
 export const CODE_FOLDER = "code";
 const FOLDER_BY_STATE = { installed: CODE_FOLDER, received: join(CODE_FOLDER, "received") } as const;
@@ -69,6 +69,7 @@ export function findCode(dir: string, code: string): Packed | undefined {
 
 /** Stores a packed file durably. Throws the system's error. */
 export function writeCode(dir: string, state: CodeState, packed: Packed): void {
+  using _sharing = guardDataDirectory(dir);
   writeCodeToFolder(join(dir, FOLDER_BY_STATE[state]), packed);
 }
 
@@ -89,6 +90,7 @@ export function removeCode(dir: string, state: CodeState, code: string): void {
 export function moveCode(dir: string, to: CodeState, code: string): void {
   const from = to === "installed" ? "received" : "installed";
   if (!readCode(dir, from, code).ok) return;
+  using _sharing = guardDataDirectory(dir);
   makeDirectory(join(dir, FOLDER_BY_STATE[to]));
   try {
     renameSync(getCodePath(dir, from, code), getCodePath(dir, to, code));

@@ -6,6 +6,7 @@ import { StoredSnapshot } from "../storage/storedSnapshot.ts";
 import { withStorageErrors } from "../storage/errors.ts";
 import { StorageError } from "../storage/types.ts";
 import { getErrorMessage } from "../system/systemError.ts";
+import { inheritFolderMode } from "../system/ownership.ts";
 
 export const FIRST_STATE_FILE = "genesis.state";
 
@@ -23,7 +24,11 @@ export function getGenesisStatePath(genesisFile: string): string {
  */
 export function copyGenesisState(from: string, dir: string, state: StateFile, onRead: OnStateRead | undefined): void {
   const to = join(dir, FIRST_STATE_FILE);
-  withStorageErrors(to, "derived", () => copyFileSync(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE));
+  withStorageErrors(to, "derived", () => {
+    copyFileSync(from, to, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
+    // A copy gets the mode of its source, whatever the umask. Until here, the closed directory guards it.
+    inheritFolderMode(to);
+  });
   checkGenesisState(to, state, onRead);
 }
 

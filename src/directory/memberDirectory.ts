@@ -9,6 +9,7 @@ import { z } from "zod";
 import { ok, type Result } from "../../base/result.ts";
 import { readJson, readJsonValue } from "../system/textFile.ts";
 import { writeAtomically } from "../system/atomicFile.ts";
+import { shareNewFiles } from "../system/ownership.ts";
 import {
   checkDirectoryEmpty,
   type DirectoryError,
@@ -37,11 +38,12 @@ export function createMemberDirectory(
   const isFree = checkDirectoryEmpty(dir);
   if (!isFree.ok) return isFree;
   const memberFile = getMemberFileName(member);
-  const written = fillDirectoryOrRollBack(dir, false, (write) => {
+  const written = fillDirectoryOrRollBack(dir, (write) => {
     write(NODE_FILES.key, encodeNodeKeyPem(key), 0o600);
     write(NODE_FILES.config, formatConfigTemplate(settings), 0o600);
-    write(memberFile, `${JSON.stringify(member, null, 2)}\n`, 0o644);
     write(UNUSED_KEY_FILE, `${JSON.stringify({ member, keyFile: readKeyFileInodeId(dir) })}\n`, 0o644);
+    using _shared = shareNewFiles();
+    write(memberFile, `${JSON.stringify(member, null, 2)}\n`, 0o644);
   });
   return written.ok ? ok(join(dir, memberFile)) : written;
 }

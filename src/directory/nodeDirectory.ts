@@ -36,7 +36,7 @@ import {
   readGenesisCode,
   writeCode,
 } from "./codeFiles.ts";
-import { chownNewFiles, makeDirectory } from "../system/ownership.ts";
+import { chownNewFiles, makeDataDirectory } from "../system/ownership.ts";
 
 export const NODE_FILES = { config: CONFIG_FILE, genesis: "genesis.json", key: "node.key" } as const;
 
@@ -180,7 +180,7 @@ export function writeNodeDirectory(
   const isFree = isPrepared ? checkKeyDirectoryUnused(dir, genesis) : checkDirectoryEmpty(dir);
   if (!isFree.ok) return isFree;
   const has = (name: string): boolean => existsSync(join(dir, name));
-  return fillDirectoryOrRollBack(dir, genesis.terms.private === true, (write, made) => {
+  return fillDirectoryOrRollBack(dir, (write, made) => {
     if (!has(NODE_FILES.genesis)) write(NODE_FILES.genesis, formatGenesisFile(genesis), 0o644);
     const config = join(dir, NODE_FILES.config);
     if (has(NODE_FILES.config)) writeAtomically(config, withSettings(readText(config), settings));
@@ -263,18 +263,16 @@ function getModuleSetting(settings: NewNode["settings"]): string | undefined {
 
 /**
  * Creates a directory if it is missing, and lets `fill` write new files into it. On failure, removes the new files.
- * @param isPrivate whether to deny other users access to the directory
  * @param fill receives a function that writes a new file, and the list of paths to remove on failure
  */
 export function fillDirectoryOrRollBack(
   dir: string,
-  isPrivate: boolean,
   fill: (write: (name: string, text: string, mode: number) => void, made: string[]) => void,
 ): Result<undefined, DirectoryError> {
   const made: string[] = [];
   let failed = dir;
   try {
-    const firstMade = makeDirectory(dir, isPrivate);
+    const firstMade = makeDataDirectory(dir);
     if (firstMade !== undefined) made.push(firstMade);
     fill((name, text, mode) => {
       failed = join(dir, name);

@@ -5,8 +5,6 @@
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { ok, type Result } from "../../base/result.ts";
-import { decodeProducerSets } from "../../chain/producers/producerSets.ts";
-import { ChainReader } from "../storage/chain/chainReader.ts";
 import { acquireLock } from "../storage/lock.ts";
 import { isEmptyDirectory } from "../system/emptyDirectory.ts";
 import { syncDirectory } from "../system/diskSync.ts";
@@ -20,7 +18,7 @@ import {
   STAGING_FOLDER,
 } from "./nodeDirectory.ts";
 import { readText } from "../system/textFile.ts";
-import { chownNewFiles, closeIfOpenToAll, makeDirectory } from "../system/ownership.ts";
+import { chownNewFiles, makeDataDirectory, makeDirectory } from "../system/ownership.ts";
 
 /** File with the public key for which the restored node's initial vote record was created, to detect a replaced key. */
 const RESTORED_KEY_FILE = "restored-key.txt";
@@ -52,7 +50,7 @@ export async function createRestoredNodeDirectory<T>(
   }
   const free = isResumed ? ok(undefined) : checkDirectoryEmpty(dir);
   if (!free.ok) return free;
-  const outer = makeDirectory(dir, node.genesis.terms.private);
+  const outer = makeDataDirectory(dir);
   const inner = makeDirectory(work);
   // On failure, leave newly created parent folders, because others may have put files there during a long restore.
   const made = outer === undefined ? (inner ?? work) : dir;
@@ -65,7 +63,6 @@ export async function createRestoredNodeDirectory<T>(
     if (!created.ok) return created;
     writeAtomically(join(unfinished, RESTORED_KEY_FILE), `${node.key.publicKey}\n`);
     const filled = await fill(unfinished);
-    if (hasBecomePrivate(unfinished)) closeIfOpenToAll(dir);
     // Move chain.db last, so that a directory without it is known never to have run a node.
     for (const name of readdirSync(unfinished))
       if (name !== "chain.db") renameSync(join(unfinished, name), join(dir, name));
@@ -80,11 +77,6 @@ export async function createRestoredNodeDirectory<T>(
     removeNow(leftover);
     cancelRemoveOnExit(removedOnExit);
   }
-}
-
-function hasBecomePrivate(dir: string): boolean {
-  using chain = ChainReader.open(dir);
-  return chain.readProducerSets().some(({ sets }) => decodeProducerSets(sets)?.current.private === true);
 }
 
 /**

@@ -24,7 +24,6 @@ import {
   writeAdmissions,
 } from "../directory/followersFile.ts";
 import { toGenesis } from "../directory/genesisFile.ts";
-import { closeIfOpenToAll, isOpenToAll } from "../system/ownership.ts";
 import { verifySignature } from "../system/signatureThreadPool.ts";
 import { describeWriteError } from "../system/systemError.ts";
 import { type AccessFacts, computePortExposure } from "./health/portExposure.ts";
@@ -46,8 +45,6 @@ export class PeerAdmissionService implements PeerAdmission {
   #fileFault: string | undefined;
   /** Encoded admission messages that could not be written to disk. `tick` retries the write. */
   #unwrittenFrames: readonly Uint8Array[] | undefined;
-  /** Whether this node has seen the chain private, so that the directory's mode is its operator's choice. */
-  #wasPrivate: boolean;
 
   constructor(
     options: StartOptions,
@@ -55,7 +52,6 @@ export class PeerAdmissionService implements PeerAdmission {
     blockLog: Pick<BlockLog, "findChangeProof">,
     otherKey: () => SecondKey | undefined,
     history: () => readonly SetsFrom[],
-    wasPrivate: boolean | undefined,
   ) {
     const { dir, genesis, key, log } = options;
     this.#options = options;
@@ -76,9 +72,6 @@ export class PeerAdmissionService implements PeerAdmission {
     });
     this.#readFollowersFile();
     this.#applyFollowerDecisions();
-    this.#wasPrivate = genesis.terms.private === true || (wasPrivate ?? this.isPrivate);
-    if (wasPrivate === undefined && this.isPrivate && process.platform !== "win32" && isOpenToAll(dir))
-      log.write("warn", "node", `the chain is private, but every user can read ${dir}; run chmod o= on it`);
   }
 
   get isPrivate(): boolean {
@@ -96,12 +89,6 @@ export class PeerAdmissionService implements PeerAdmission {
   refresh(): void {
     this.#applyFollowerDecisions();
     this.#admission.refresh();
-    if (this.#wasPrivate || !this.isPrivate) return;
-    this.#wasPrivate = true;
-    const { dir, log } = this.#options;
-    if (!isOpenToAll(dir)) return;
-    log.write("info", "node", `the chain has become private, so ${dir} is closed to other users`);
-    closeIfOpenToAll(dir);
   }
 
   /** Whether a node may connect as a peer while the chain is private. */

@@ -98,7 +98,7 @@ export function addAccountKeys(state: StateView, folder: string, onProgress: OnR
     if (account?.active !== true || !Array.isArray(account.keys) || !ACCOUNT_NAME_PATTERN.test(name)) continue;
     onProgress(`makes a key for each account: ${changes.length / 2}`);
     const [key, file] = [generateNodeKey(), join(folder, `${name}.key`)];
-    makeDirectory(dirname(file), true);
+    makeDirectory(dirname(file));
     const written = writeNodeKey(file, key);
     if (!written.ok) throw new Failure("unavailable", `${file} cannot be written`);
     put(toCollectionPrefix("namedAccounts") + encodeKey(name), {

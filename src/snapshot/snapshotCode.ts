@@ -13,7 +13,7 @@ export function listUpgradeCodeHashes(first: SnapshotRecord): Set<string> {
 }
 
 /** Lists the configurations that a snapshot's first record has, unverified. */
-export function listConfigurations(first: SnapshotRecord): (Configuration | undefined)[] {
+function listConfigurations(first: SnapshotRecord): (Configuration | undefined)[] {
   const offer = first.kind === "offer" ? snapshotOfferMessage.decode(first.offer.offer) : undefined;
   const steps = first.kind === "offer" && offer?.ok === true ? (first.offer.steps ?? offer.value.steps) : [];
   const stored = first.kind === "head" ? first.head.producerSets : [];

@@ -1,10 +1,12 @@
 /**
- * Sets the owner and mode of new files. A file that root creates in another user's directory is given to that user,
- * usually the service account. Files with a private chain's data are accessible only to their owner.
+ * Sets the owner and mode of new files. A command runs under a umask that leaves access only to the owner, which also
+ * binds SQLite, threads and child processes. A file that root creates in another user's directory is given to that
+ * user, usually the service account.
  */
 import {
   chmodSync,
   constants,
+  fchmodSync,
   fchownSync,
   fstatSync,
   lchownSync,
@@ -17,13 +19,33 @@ import {
 import { dirname, join } from "node:path";
 import { openDescriptor } from "./descriptor.ts";
 
-/** Modes of new files. */
+/** Modes of new files, before the umask narrows them. `ownerOnly` is for secrets, which a chosen group must not read. */
 export const FILE_MODES = { shared: 0o644, ownerOnly: 0o600 } as const;
+
+const [GROUP_BITS, OTHERS_BITS, STICKY_BIT] = [0o070, 0o007, 0o1000];
+
+/** The user's own umask, without write access for others; undefined in a program that only imports Cairn. */
+let sharingUmask: number | undefined;
 
 /** Maximum lag of file timestamps behind the system clock, ms. */
 const FILE_CLOCK_LAG_MS = 20;
 
 const isRoot = (): boolean => process.geteuid?.() === 0;
+
+/** Leaves all files and folders that this process creates from now on to their owner alone. */
+export function restrictNewFiles(): void {
+  sharingUmask = process.umask(GROUP_BITS | OTHERS_BITS) | 0o022;
+}
+
+/** Lets the user's own umask decide who reads new files, until the result is disposed. They must have no chain's data. */
+export function shareNewFiles(): Disposable {
+  const before = sharingUmask === undefined ? undefined : process.umask(sharingUmask);
+  return {
+    [Symbol.dispose]() {
+      if (before !== undefined) process.umask(before);
+    },
+  };
+}
 
 /**
  * Whether a directory belongs to a non-root user, who should then own the files that root creates in it. World-writable
@@ -44,12 +66,10 @@ export function inheritOwner(descriptor: number, file: string): void {
 
 /**
  * Makes a directory with its parents, unless it exists. Throws the system's error.
- * @param isPrivate closes the directory to other users, also if it exists
  * @returns the first directory that was made
  */
-export function makeDirectory(dir: string, isPrivate = false): string | undefined {
-  const first = mkdirSync(dir, { recursive: true, mode: 0o755 });
-  if (isPrivate) closeToOthers(dir);
+export function makeDirectory(dir: string, mode = 0o755): string | undefined {
+  const first = mkdirSync(dir, { recursive: true, mode });
   if (first !== undefined && isRoot())
     runBestEffort(() => {
       const parent = statSync(dirname(first));
@@ -58,24 +78,43 @@ export function makeDirectory(dir: string, isPrivate = false): string | undefine
   return first;
 }
 
-/** Leaves access only to the owner. Never throws, because a mounted volume may belong to another user. */
-function closeToOthers(dir: string): void {
-  runBestEffort(() => chmodSync(dir, statSync(dir).mode & 0o7700));
-}
-
-/** Whether every user of the machine may enter a directory, as in the mode of a new one. */
-export function isOpenToAll(dir: string): boolean {
-  return ((statSync(dir, { throwIfNoEntry: false })?.mode ?? 0) & 0o007) !== 0;
+/** Makes a directory that holds nothing but a chain's data, or guards one that exists. Throws the system's error. */
+export function makeDataDirectory(dir: string): string | undefined {
+  const first = makeDirectory(dir, 0o700);
+  guardDataDirectory(dir);
+  return first;
 }
 
 /**
- * Closes the directory of a chain that has become private, unless its operator has chosen who may read it. A group that
- * is not this process's own is such a choice, and keeps its rights. Never throws.
+ * Closes the directory of a node or a backup to other users. Its group keeps the rights that the operator has chosen,
+ * which shows in a group that is not this process's own, or in a mode that excludes everybody else. That group can then
+ * read new files too, while the directory keeps others out. A command that also writes elsewhere disposes the result.
+ *
+ * Never throws, because a mounted volume may belong to another user.
  */
-export function closeIfOpenToAll(dir: string): void {
+export function guardDataDirectory(dir: string): Disposable | undefined {
+  let sharing: Disposable | undefined;
   runBestEffort(() => {
     const { mode, gid } = statSync(dir);
-    if (isOpenToAll(dir)) chmodSync(dir, mode & (gid === process.getegid?.() ? 0o7700 : 0o7770));
+    // The sticky bit marks a folder that all users need, such as /tmp.
+    if ((mode & STICKY_BIT) !== 0) return;
+    const isOpenToAll = (mode & OTHERS_BITS) !== 0;
+    const closed = OTHERS_BITS | (isOpenToAll && gid === process.getegid?.() ? GROUP_BITS : 0);
+    if (isOpenToAll) chmodSync(dir, mode & 0o7777 & ~closed);
+    // Some file systems ignore chmod without an error.
+    const now = statSync(dir).mode;
+    if ((now & OTHERS_BITS) === 0 && (now & GROUP_BITS) !== 0) sharing = shareNewFiles();
+  });
+  return sharing;
+}
+
+/** Gives a copied file to those who may read its folder: the owner, and a chosen group. Never throws. */
+export function inheritFolderMode(file: string): void {
+  runBestEffort(() => {
+    const { mode } = statSync(dirname(file));
+    const hasGroup = (mode & OTHERS_BITS) === 0 && (mode & GROUP_BITS) !== 0;
+    using opened = openDescriptor(file, constants.O_RDONLY | constants.O_NOFOLLOW);
+    fchmodSync(opened.fd, hasGroup ? FILE_MODES.shared : FILE_MODES.ownerOnly);
   });
 }
 

@@ -13,18 +13,17 @@ export type Sink = (chunk: Uint8Array) => Promise<void>;
 /**
  * Streams content into a new file, atomically. Rejects with a system error, EEXIST if the file exists, or the error of
  * `write`, and leaves no file then.
- * @param options.isPrivate whether only the owner may read the file
  * @param options.unfinished the temporary name. Only `kill -9` or a power loss leaves that file behind
  * @param options.syncEveryBytes spreads the syncs, because one large sync stalls a node that shares the disk
  */
 export async function streamToNewFile<T>(
   file: string,
   write: (sink: Sink) => Promise<T>,
-  { isPrivate = false, syncEveryBytes = Infinity, unfinished = nameUnfinishedFile(file) } = {},
+  { syncEveryBytes = Infinity, unfinished = nameUnfinishedFile(file) } = {},
 ): Promise<T> {
   assertFileAbsent(file);
   rmSync(unfinished, { force: true });
-  const handle = await open(unfinished, "wx", isPrivate ? FILE_MODES.ownerOnly : FILE_MODES.shared);
+  const handle = await open(unfinished, "wx", FILE_MODES.shared);
   inheritOwner(handle.fd, file);
   removeOnExit(unfinished);
   try {

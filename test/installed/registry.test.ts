@@ -16,6 +16,8 @@ const FILES = [
 const BY_NAME = [
   /\bnp[mx] [-\w @]*(?<= )cairn-ledger(?:-client)?(?![-/])/,
   /"cairn-ledger(?:-client)?": "(?!file:)/,
+  // Outside a project, npx would fetch the unrelated package "cairn", and without a terminal it would not ask.
+  /\bnpx cairn\b/,
   /https:\S+\/cairn-ledger\b/,
 ];
 

@@ -32,12 +32,15 @@ function homeOfService(name: string): string {
   return dir;
 }
 
-test.skipIf(process.platform === "win32")("The directory of a private chain is closed to other users", () => {
-  const existing = join(root, "existing");
-  mkdirSync(existing);
-  chmodSync(existing, 0o755);
-  for (const dir of [join(root, "new"), existing]) expect(statSync(makeNode(dir, true)).mode & 0o777).toBe(0o700);
-});
+test.skipIf(process.platform === "win32")(
+  "The directory of a node is closed to other users, even on an open chain",
+  () => {
+    const existing = join(root, "existing");
+    mkdirSync(existing);
+    chmodSync(existing, 0o755);
+    for (const dir of [join(root, "new"), existing]) expect(statSync(makeNode(dir, false)).mode & 0o777).toBe(0o700);
+  },
+);
 
 test.skipIf(!isRoot)("All that root makes in the directory of a service belongs to the service", async () => {
   const home = homeOfService("home");

@@ -4,7 +4,6 @@ import { equalBytes, fromBinaryString, toBinaryString, utf8 } from "../../../bas
 import { sha256 } from "../../../base/hash.ts";
 import { isObject } from "../../../base/jsonGuards.ts";
 import type { ApplicationDescription } from "../../../chain/execution/application.ts";
-import { hasBeenPrivate } from "../../../chain/producers/chainTerms.ts";
 import { getProducerSetVersions, type ProducerSets } from "../../../chain/producers/producerSets.ts";
 import {
   type DecodedStateProof,
@@ -43,8 +42,6 @@ export interface ProvenBlocks {
   readonly next: ProvenBlock | undefined;
   /** The producer set whose versions and code have executed the block. */
   readonly sets: Pick<ProducerSets, "current">;
-  /** Whether the chain is private, by its genesis or by a vote in the proof, which may be later than the block. */
-  readonly isPrivate: boolean;
 }
 
 /** The verified statement of a proof's first line. It holds only if all pages follow. */
@@ -78,15 +75,7 @@ export async function checkBlocks(
   const begun = trust.changes.filter(({ height }) => height < header.height).map((change) => change.next);
   // The old versions stay in force while the joint set decides.
   if (begun.at(-1)?.hash !== header.configuration) begun.pop();
-  return {
-    verdict,
-    next: child,
-    sets: { current: begun.at(-1) ?? toGenesis(genesis).configuration },
-    isPrivate: hasBeenPrivate(
-      genesis.terms,
-      trust.changes.map((change) => change.next),
-    ),
-  };
+  return { verdict, next: child, sets: { current: begun.at(-1) ?? toGenesis(genesis).configuration } };
 }
 
 /** The state after a block or at a time. Without either, it is the newest certified state. */

@@ -30,7 +30,7 @@ interface ChainDefinition {
   readonly code: ChainCode;
 }
 
-export interface ChainHistory extends ChainDefinition, Pick<ChainSource, "listProducerChangeProofs" | "isPrivate"> {
+export interface ChainHistory extends ChainDefinition, Pick<ChainSource, "listProducerChangeProofs"> {
   readonly certifiedHeight: number;
   /** Returns a block's time, or a lower bound if the block is missing. The results never decrease with the height. */
   readTime(height: number): Promise<number>;
@@ -63,7 +63,6 @@ export async function openNodeHistory(
     ...chain,
     certifiedHeight,
     listProducerChangeProofs: () => source.listProducerChangeProofs(),
-    isPrivate: () => source.isPrivate(),
     readTime: async (height) => (height < firstHeight ? 0 : (await readBlock(height)).header.time),
     proveBlock: async (height) => source.getProof({ kind: "block", id: (await readBlock(height)).id }),
     async withStateAfter(block, use) {

@@ -15,14 +15,13 @@ import { findPackedFileNextTo, createFileCodeSource } from "../../directory/code
 import type { ChainSource } from "../../inspect/source/chainSource.ts";
 import { exportIsolatedCode } from "./replayCode.ts";
 import { normalizeBaseUrl, findToken } from "../../client/request/nodePool.ts";
-import { hasBeenPrivate } from "../../../chain/producers/chainTerms.ts";
-import { type GenesisFile, parseGenesis, readGenesisFile, isPrivateGenesis } from "../../directory/genesisFile.ts";
+import { type GenesisFile, parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 import { copyGenesisState, FIRST_STATE_FILE, getGenesisStatePath } from "../../directory/genesisStateFile.ts";
 import { generateNodeKey } from "../../directory/keys.ts";
 import { joinIntoChunks } from "../../inspect/exportChain.ts";
 import { type SnapshotVerifier, createSnapshotVerifier, installSnapshot } from "../../snapshot/installSnapshot.ts";
 import { SignedSnapshotVerifier } from "../../snapshot/snapshotVerifier.ts";
-import { listConfigurations, listUpgradeCodeHashes } from "../../snapshot/snapshotCode.ts";
+import { listUpgradeCodeHashes } from "../../snapshot/snapshotCode.ts";
 import { readSnapshot, SnapshotError, type SnapshotRecord, writeSnapshot } from "../../snapshot/snapshotFile.ts";
 import { readSignedOrCurrentSnapshot, readUpToDateSnapshot } from "../../snapshot/takeSnapshot.ts";
 import { awaitNewestWrites } from "../../backup/backupSource.ts";
@@ -149,12 +148,7 @@ async function saveSnapshotFile(
     await writeTo((chunk) => process.stdout.write(chunk) || once(process.stdout, "drain"));
     return EXIT.ok;
   }
-  await streamToNewFile(out, writeTo, {
-    isPrivate: hasBeenPrivate(
-      { private: isPrivateGenesis(extractGenesis(first.value)) },
-      listConfigurations(first.value),
-    ),
-  }).catch((error: unknown) => throwWriteError(out, error));
+  await streamToNewFile(out, writeTo).catch((error: unknown) => throwWriteError(out, error));
   await exportIsolatedCode(
     { findPackedCode: code, getGenesisJson: async () => extractGenesis(first.value) },
     listUpgradeCodeHashes(first.value),

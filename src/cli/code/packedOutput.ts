@@ -4,10 +4,12 @@ import { isPackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
 import { describeWriteError } from "../../system/systemError.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
 import { Failure } from "../../system/failure.ts";
+import { shareNewFiles } from "../../system/ownership.ts";
 
 export function writePackedFile(file: string, { bytes }: Packed): string {
   if (existsSync(file) && !isPackedFile(file))
     throw new Failure("invalid", `${file} exists and is not a packed application; name another file with --out`);
+  using _shared = shareNewFiles();
   try {
     writeAtomically(file, bytes);
     return file;

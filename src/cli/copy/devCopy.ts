@@ -60,7 +60,7 @@ export async function runDevCopy(source: string, entry: string | undefined, flag
   if (existsSync(folder) && !isLeftoverCopy(folder, source))
     throw new Failure("invalid", `cairn dev --from would delete ${folder}; move it away, or choose another --dir`);
   rmSync(folder, { recursive: true, force: true });
-  makeDirectory(folder, true);
+  makeDirectory(folder);
   writeAtomically(join(folder, MARKER_FILE), "The next run of cairn dev --from deletes this folder.\n");
   removeOnExit(folder);
   ignoreOutputErrors();

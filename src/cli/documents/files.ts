@@ -21,7 +21,7 @@ export async function* readDocumentFile(file: string): AsyncGenerator<Uint8Array
 /** Writes a new file that only its owner can read. The file appears only if `write` succeeds. */
 export function writePrivateFile<T>(file: string, write: (sink: Sink) => Promise<T>): Promise<T> {
   if (file === "-") throw new Failure("invalid", "--out: name a file; standard output would get unchecked content");
-  return streamToNewFile(file, write, { isPrivate: true, syncEveryBytes: SYNC_EVERY_BYTES }).catch((error: unknown) => {
+  return streamToNewFile(file, write, { syncEveryBytes: SYNC_EVERY_BYTES }).catch((error: unknown) => {
     if (!isSystemError(error)) throw error;
     const exists = getSystemErrorCode(error) === "EEXIST";
     throw new Failure(

@@ -31,12 +31,9 @@ export async function inspectExport(source: ChainSource, flags: Flags["exportBlo
   };
   if (out === undefined) await write(writeToStdout);
   else {
-    const isPrivate = await source.isPrivate();
     const blocks = await withProgress((show) =>
-      streamToNewFile(
-        out,
-        (sink) => (out.endsWith(".gz") ? withGzip(sink, (inner) => write(inner, show)) : write(sink, show)),
-        { isPrivate },
+      streamToNewFile(out, (sink) =>
+        out.endsWith(".gz") ? withGzip(sink, (inner) => write(inner, show)) : write(sink, show),
       ),
     ).catch((error: unknown) => throwWriteError(out, error));
     // An earlier export cannot have the code of an upgrade that came after it.

@@ -49,8 +49,7 @@ export async function proveCommand(
     const report: ReportProgress = (text) => show(() => text);
     return withHistory(where, flags, report, async (history) => {
       const write = (sink: Sink) => writeCollectionProof(history, selection, moment, sink, report);
-      const isPrivate = await history.isPrivate();
-      return { proven: await streamToNewFile(out, write, { isPrivate }), genesis: history.genesis };
+      return { proven: await streamToNewFile(out, write), genesis: history.genesis };
     });
   }).catch((error: unknown) => {
     if (error instanceof InvalidProof)

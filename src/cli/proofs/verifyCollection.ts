@@ -63,9 +63,7 @@ export async function verifyCommand(file: string, flags: VerifyFlags): Promise<E
       return { proven: await read((entries) => sink(Buffer.from(entries.map(formatLine).join("")))), notes: [] };
     };
     const { proven, notes } =
-      out === undefined
-        ? { proven: await read(() => undefined), notes: [] }
-        : await streamToNewFile(out, write, { isPrivate: head.isPrivate });
+      out === undefined ? { proven: await read(() => undefined), notes: [] } : await streamToNewFile(out, write);
     if (out !== undefined) printError([`wrote ${out}`, ...notes].join("\n"));
     if (proven.entries === 0) printWarnings(explainEmptySelection(head, proven.neighbours, described !== undefined));
     return printProvenCollection(`${colourize("green", "proven")}:`, proven, genesis, flags);

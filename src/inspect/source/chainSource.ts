@@ -4,7 +4,6 @@
  */
 import { fromBase64Url, toBase64Url } from "../../../base/base64url.ts";
 import { ok } from "../../../base/result.ts";
-import { hasBeenPrivate } from "../../../chain/producers/chainTerms.ts";
 import type { EngineHistoryEntry } from "../../../chain/producers/engineHistory.ts";
 import { type BlockAnswer, blockRoute, blocksRoute } from "../../api/blocks.ts";
 import { collectionsRoute } from "../../api/collections.ts";
@@ -15,7 +14,6 @@ import {
   type ProducerHistoryAnswer,
   producerHistoryRoute,
 } from "../../api/history.ts";
-import { producersRoute } from "../../api/node.ts";
 import { blockProofRoute, stateProofRoute } from "../../api/proofs.ts";
 import type { RouteAnswer } from "../../api/route.ts";
 import {
@@ -55,7 +53,7 @@ import { makeProducersProof } from "../../../consensus/proofs/producerChangeProo
 import { fetchProducerChanges } from "../../client/light/producerChanges.ts";
 import type { ForkNode } from "../../node/reads/chainReads.ts";
 import { unwrapOrFail, Failure } from "../../system/failure.ts";
-import { type GenesisFile, isPrivateGenesis, parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
+import { type GenesisFile, parseGenesis, readGenesisFile } from "../../directory/genesisFile.ts";
 
 export interface ChainSummary {
   readonly chainId: string;
@@ -122,8 +120,6 @@ export interface ChainSource extends Disposable {
   findCertificate(height: number): Promise<Uint8Array | undefined>;
   /** Blocks of the best chain with transactions, receipts and certificates. */
   exportBlocks(from: number, to: number): AsyncIterable<ExportedBlock>;
-  /** Whether the chain is private, by its genesis or by a later vote. */
-  isPrivate(): Promise<boolean>;
   /** The value of genesis.json. */
   getGenesisJson(): Promise<unknown>;
   /** Fetches a packed application and verifies its hash; undefined if the node does not have it. */
@@ -261,11 +257,6 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
           };
         }
     },
-    isPrivate: async () =>
-      hasBeenPrivate(
-        chain.genesis.terms,
-        chain.producerSets().map(({ sets }) => sets.current),
-      ),
     getGenesisJson: async () => chain.genesis.value,
     findPackedCode: async (hash) => findCode(chain.dir, hash),
     listEvidence: async () => chain.listEvidence(),
@@ -390,9 +381,6 @@ export function createHttpSource(client: CairnClient): ChainSource {
         };
       }
     },
-    isPrivate: async () =>
-      isPrivateGenesis(await client.genesis({ initialState: false })) ||
-      (await callRoute(client, producersRoute, {})).terms.private === true,
     getGenesisJson: () => client.genesis(),
     async findPackedCode(hash) {
       const answer = await callRoute(client, codeRoute, { params: { hash } }).catch((error: unknown) => {

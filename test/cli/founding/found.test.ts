@@ -93,7 +93,7 @@ test(
     await must("backup create north backup");
     await must(`backup restore backup restored ${listens}`);
     await must("snapshot create north --out north.snapshot");
-    await must(`snapshot restore north.snapshot joined ${listens}`);
+    await must(`snapshot restore north.snapshot joined --trust-source ${listens}`);
     await must("inspect north export --out blocks.jsonl");
     await must(`import blocks.jsonl imported ${listens}`);
     for (const path of ["north", "backup", "restored", "north.snapshot", "joined", "blocks.jsonl"])

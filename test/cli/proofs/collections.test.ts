@@ -1,5 +1,5 @@
 /** `cairn collections prove` and `verify`, on a chain that changes its producers, its engine and its application. */
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { decodeStateProofTree } from "../../../chain/state/tree/stateProofTree.ts";
@@ -322,21 +322,6 @@ test.each([
   expect(proof).toMatchObject({ status: 0, err });
   writeFileSync(at("entry"), proof.out);
   expect(await run(`tx verify entry ${GENESIS}`)).toMatchObject({ status: 0, err });
-});
-
-test("Only their owner can read the entries of a chain that has become private, also those of an earlier block", async () => {
-  const shape = { ...SHAPE, blocks: 8, application: { code: claims, makeOperations: () => ({ file: [0, 3, 1] }) } };
-  await makeChain(at("open"), { ...shape, changes: [] });
-  await makeChain(at("closed"), { ...shape, changes: [{ height: 3, producers: [0, 1, 2], terms: { private: true } }] });
-  const isShared = async (words: string): Promise<boolean> => {
-    rmSync(at("entries"), { force: true });
-    await cairn(`collections verify ${words} ${GENESIS} --out entries`);
-    return (statSync(at("entries")).mode & 0o077) !== 0;
-  };
-  await prove("open claims");
-  expect(await isShared("proof")).toBe(true);
-  await prove("closed claims --height 1");
-  expect(await isShared("proof")).toBe(false);
 });
 
 test("A small sample has the columns of all entries", () => {

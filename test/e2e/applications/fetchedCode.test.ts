@@ -157,7 +157,7 @@ test("nobody names isolated code to join a private chain, or to restore, import 
   await cairn("import blocks older --genesis f/genesis.json");
 
   await cairn("snapshot create f --out state");
-  await cairn(`snapshot restore state s ${places(3)}`);
+  await cairn(`snapshot restore state s --trust-source ${places(3)}`);
   expect(installedIn("s")).toEqual([files.one.code]);
   await cairn("inspect s verify");
   rmSync(join(root, "s", "code", "received"), { recursive: true });

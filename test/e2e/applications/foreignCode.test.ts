@@ -102,7 +102,7 @@ step(
     await cairn("snapshot create a --out state");
     await cairn("inspect a export --out blocks");
     await cairn("backup restore backup restored");
-    await cairn("snapshot restore state resumed");
+    await cairn("snapshot restore state resumed --trust-source");
     await cairn("import blocks imported --genesis genesis.json");
     await cairn("code try two --from backup");
     await cairn("code try next.ts --from a");

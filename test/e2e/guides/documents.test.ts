@@ -109,6 +109,7 @@ step("A partner renews documents for a replaced key, once, and reports those tha
 
 step("A proof fits only its own file, salt, id and chain", async () => {
   await guide.follow("Prove a document to an outsider");
+  expect(statSync(locate("proof.json")).mode & 0o777).toBe(0o600);
   const [proof, genesis] = ["proof.json", ".cairn/node0/genesis.json"].map((file) => JSON.parse(read(file)));
   expect(await verifyDocument(content, proof, genesis)).toMatchObject({ by: "north", about: "north/17" });
   for (const wrong of [

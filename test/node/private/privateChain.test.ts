@@ -126,13 +126,16 @@ async function closeChain(): Promise<void> {
   mkdirSync(join(root, "shared.backup"), 0o750);
   await cairn("backup create first shared.backup");
   expect(statSync(join(root, "shared.backup")).mode & 0o777, "a backup keeps the operator's mode").toBe(0o750);
-  for (const mode of [0o750, 0o755]) {
+  for (const [mode, guarded] of [
+    [0o750, 0o750],
+    [0o755, 0o700],
+  ] as const) {
     await stop("friend");
     chmodSync(join(root, "friend"), mode);
     await start("friend");
     await put("first", `mode${mode}`);
     await vi.waitUntil(() => has("friend", `mode${mode}`), WAIT);
-    expect(statSync(join(root, "friend")).mode & 0o777, "a start keeps the operator's mode").toBe(mode);
+    expect(statSync(join(root, "friend")).mode & 0o777, "a start keeps only a chosen group").toBe(guarded);
   }
   expect(apiOf("first").status().health?.state).toBe("healthy");
   await stop("outsider");
