@@ -82,7 +82,7 @@ async function put(name: Name, key: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  await cairn(`init first ${flagsOf("first")}`);
+  await cairn(`init first --open ${flagsOf("first")}`);
   for (const name of ["friend", "outsider", "second"] as const) await joinChain(name);
   await joinChain("late", `--peer ${addressOf("second")}`);
 });
