@@ -22,6 +22,7 @@ test("when three of five producers are lost, the others go on with a follower an
     dir: join(root, "net"),
     producers: 5,
     followers: 1,
+    isOpen: true,
     basePort: await reservePorts(),
   });
   // The node from which the chain is recovered has a process of its own.
