@@ -6,7 +6,14 @@ import { isBuiltin } from "node:module";
 import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const REPLACED = ["/base/hash.ts", "/streamPool.ts", "/nativeSigning.ts", "/directRequest.ts", "/queryBatcher.ts"];
+const REPLACED = [
+  "/base/hash.ts",
+  "/streamPool.ts",
+  "/nativeSigning.ts",
+  "/directRequest.ts",
+  "/queryBatcher.ts",
+  "/nodeAccess.ts",
+];
 
 export const forBrowsers = {
   name: "for-browsers",

@@ -117,10 +117,10 @@ describe("cairn start ends with status 3 or 2 and one error for", () => {
     expect(stderr).toMatch(/cairn init/);
   });
 
-  test("HTTP open to the network without a token", () => {
-    const { status, stderr } = start(copyOfMade(), ["--http", `0.0.0.0:${BASE_PORT + 80}`]);
-    expect([2, 3]).toContain(status);
-    expect(stderr).toMatch(/token/);
+  test("a file of tokens that is missing", () => {
+    const { status, stderr } = start(copyOfMade(), ["--set", "http.tokensFile=missing"]);
+    expect(status).toBe(3);
+    expect(stderr).toMatch(/http.tokensFile: .*missing/);
   });
 });
 

@@ -41,7 +41,7 @@ test("An encrypted key signs a write, which is read, streamed and proven", async
   expect(await app.query.get({ id: __dirname })).toBe("new");
   expect(await app.submit.add({ id: __dirname }).catch((error) => app.codeOf(error))).toBe("TAKEN");
   for await (const block of client.stream({ from: 1 })) if (block.height === height) break;
-  const light = await LightClient.open(await (await fetch(url + "/v1/genesis")).json(), [url]);
+  const light = await LightClient.open(await client.genesis(), [url]);
   expect(await light.transaction(id)).toMatchObject({ id, height });
 });
 

@@ -9,6 +9,7 @@ import { DEFAULT_LIMITS } from "../../src/directory/genesisFile.ts";
 import { newEncryptionKey } from "../../src/client/sealed/index.ts";
 import { NodeProcess, poll, runProgram } from "../../tools/network/processes.ts";
 import { linkPackage } from "./makeApplication.ts";
+import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 /** The first port of these chains. */
 export const AGREEMENTS_PORT = 31_900;
@@ -148,7 +149,7 @@ export async function makeAgreements(checkout: string, dir: string): Promise<voi
       await cairn("collections prove north orders --index state --value lapsed --out index.proof");
     }
     write("histories.json", await cairn("query histories --json"));
-    write("scheduled.json", await (await fetch(`${north.url}/v1/scheduled`)).text());
+    write("scheduled.json", await (await fetchAsOwner(`${north.url}/v1/scheduled`)).text());
   } finally {
     await Promise.all([...producers, auditor].map((node) => node.stop("SIGKILL")));
   }

@@ -1,7 +1,7 @@
 /** The client's pool of nodes, which selects the node for each request. */
 import { CircuitBreaker } from "./circuitBreaker.ts";
 import { createArgumentError } from "../errors.ts";
-import { LocalToken, type RequestTarget } from "./localToken.ts";
+import { type Access, openNodeAccess } from "./nodeAccess.ts";
 import type { Platform } from "./platform.ts";
 
 /** Polling interval while a node's circuit breaker is half-open. */
@@ -17,6 +17,7 @@ export class PooledNode {
   readonly url: string;
   /** The token that the program has given for this node. */
   readonly token: string | undefined;
+  readonly access: Access;
   readonly breaker: CircuitBreaker;
   /** Earliest time for the next request, from the node's `retry-after` header. */
   notBefore = 0;
@@ -26,7 +27,6 @@ export class PooledNode {
    */
   noBetterBefore = 0;
   readonly #platform: Platform;
-  readonly #localToken: LocalToken;
 
   constructor(url: string, token: string | undefined, platform: Platform) {
     if (token !== undefined && !isValidToken(token))
@@ -35,33 +35,20 @@ export class PooledNode {
     this.token = token?.trim() || undefined;
     this.breaker = new CircuitBreaker(platform);
     this.#platform = platform;
-    this.#localToken = new LocalToken(url);
+    this.access = openNodeAccess({ url, token: this.token });
   }
 
-  /** Returns the URL and the token for a request now: the given token, or else the node's local one. */
-  findTarget(): RequestTarget {
-    const local = this.#localToken.find();
-    // The local token takes its safe way also if the program has read it from the node's directory.
-    const isLocal = local !== undefined && (this.token ?? local.token) === local.token;
-    return isLocal ? local : { url: this.url, token: this.token };
-  }
-
-  /** Sends a request with the node's token, and again if the node has refused it because it has just started anew. */
-  async authorize<Answer>(
+  /** Sends a request with the node's token. */
+  authorize<Answer>(
     path: string,
     init: PlainRequestInit,
     send: (url: string, init: PlainRequestInit) => Promise<Answer>,
     statusOf: (answer: Answer) => number | undefined,
   ): Promise<Answer> {
-    const sendTo = ({ url, token, ...route }: RequestTarget): Promise<Answer> => {
-      const headers = token === undefined ? init.headers : { ...init.headers, authorization: `Bearer ${token}` };
+    return this.access.send(({ url, token, ...route }) => {
+      const headers = { ...init.headers, ...(token && { authorization: `Bearer ${token}` }) };
       return send(url + path, { ...init, ...route, headers } as PlainRequestInit);
-    };
-    const target = this.findTarget();
-    const answer = await sendTo(target);
-    if (statusOf(answer) !== 401) return answer;
-    const renewed = this.findTarget();
-    return renewed.token === target.token ? answer : sendTo(renewed);
+    }, statusOf);
   }
 
   /** Like the platform's `fetch`, with the node's token. */

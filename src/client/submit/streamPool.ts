@@ -71,7 +71,7 @@ export class StreamPool {
     if (entry.stream !== undefined || entry.requests <= REQUESTS_BEFORE_STREAM || now < entry.notBefore)
       return undefined;
     const target = {
-      ...node.findTarget(),
+      ...node.access.findTarget(),
       wait,
       waitMs,
       answerMs: RESPONSE_TIMEOUT_MS,

@@ -4,7 +4,7 @@ import type { Config } from "../../directory/config.ts";
 export interface AccessFacts {
   /** True if only admitted nodes may connect as peers. */
   readonly isPrivate: boolean;
-  /** What the operator protects with tokens; "nothing" if the settings have no token. */
+  /** The requests that the operator protects with tokens; "nothing" if the settings have no token. */
   readonly tokenFor: "nothing" | "writing" | "everything";
   /**
    * Describes how `followers.json` differs from the follower admissions that this node's key has signed; undefined if

@@ -18,10 +18,15 @@ const root = scratchDirectory();
 const node = await startSoleNode(join(root, "sole"));
 afterAll(() => node.stop());
 
-const env = { HOME: root, SSH_AUTH_SOCK: join(root, "agent"), SOFTHSM2_CONF: join(root, "softhsm.conf"), PIN: "1234" };
+const env = { SSH_AUTH_SOCK: join(root, "agent"), SOFTHSM2_CONF: join(root, "softhsm.conf"), PIN: "1234" };
 const has = (program: string): boolean => spawnSync("sh", ["-c", `command -v ${program}`]).status === 0;
 const sh = (line: string): string =>
-  execFileSync("sh", ["-c", line], { cwd: root, env: { ...process.env, ...env }, stdio: "pipe", encoding: "utf8" });
+  execFileSync("sh", ["-c", line], {
+    cwd: root,
+    env: { ...process.env, ...env, HOME: root },
+    stdio: "pipe",
+    encoding: "utf8",
+  });
 const cairn = (args: readonly string[], more: Record<string, string> = {}) => answerOf(args, root, { ...env, ...more });
 const put = (flags: readonly string[], more?: Record<string, string>) =>
   cairn(["kv", "put", "a", "b", "--url", node.url, "--json", ...flags], more);

@@ -5,7 +5,7 @@
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { encodeProducerChange } from "../../../chain/producers/producerChange.ts";
 import { TREE_RULES } from "../../../chain/state/stateRoot.ts";
 import { newSigner } from "../../../src/client/index.ts";
@@ -17,7 +17,7 @@ import { scratchDirectory } from "../../fixtures/resources.ts";
 import { SHOP } from "../../fixtures/shop.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
 import { usePythonVerifier, type Verdict } from "./pythonVerifier.ts";
-import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
+import { fetchAsOwner, getOwnerHeaders } from "../../../tools/network/fetchAsOwner.ts";
 
 const runPython = usePythonVerifier();
 
@@ -265,6 +265,12 @@ describe("`cairn kv get`", () => {
 });
 
 describe("The node's page", () => {
+  beforeEach(() => {
+    const [plain, headers] = [fetch, getOwnerHeaders(kv.url)];
+    vi.stubGlobal("fetch", (url: string, init?: RequestInit) => plain(url, { headers, ...init }));
+    return () => void vi.unstubAllGlobals();
+  });
+
   it("The explorer verifies a transaction only if what it shows matches the proof", async () => {
     const shown = (await (await fetchAsOwner(`${kv.url}/v1/transactions/${ids.put}`)).json()) as {
       readonly id: string;

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { CAIRN, NetworkProcesses } from "../../../tools/network/processes.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const BASE_PORT = await reservePorts();
 const REPOSITORY = fileURLToPath(new URL("../../..", import.meta.url));
@@ -50,7 +51,7 @@ test("Edited sources do not pass for the code in force, and a refusal before the
   const { code } = JSON.parse(cairn("code try same.cairn --from net/node0 --json").stdout);
   expect(cairn("code install net/node0 same.cairn")).toMatchObject({ status: 0 });
   const tryAtNode = async () =>
-    (await fetch(`${producer.url}/v1/upgrade/trial?code=${code}`, { method: "POST" })).json();
+    (await fetchAsOwner(`${producer.url}/v1/upgrade/trial?code=${code}`, { method: "POST" })).json();
   expect(await tryAtNode()).toMatchObject({ waitingWorkCheck: { steps: true } });
   writeSource("define(500)");
   expect(await tryAtNode()).toMatchObject({ works: true, doubtsCodeInForce: true });

@@ -13,6 +13,7 @@ import { packOnce } from "../../fixtures/packOnce.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { blocksOf, readGuide } from "../guides/page.ts";
 import { start } from "./builtNode.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const root = scratchDirectory();
 const SOURCE = blocksOf(readGuide("history")).find(({ language }) => language === "ts")?.text ?? "";
@@ -66,7 +67,7 @@ test("A dry run shows what an operation would do, and leaves no trace on the nod
   const operations = JSON.stringify({ give: { id: "lamp", to: other } });
   const signed = { operations, author: me, nonce: "0".repeat(32), expiresAt: 1, signature: "0".repeat(128) };
   const posted = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(signed) };
-  expect(await (await fetch(`${url}/v1/dry-run`, posted)).json()).toMatchObject({ ok: true, result: "lamp" });
+  expect(await (await fetchAsOwner(`${url}/v1/dry-run`, posted)).json()).toMatchObject({ ok: true, result: "lamp" });
   expect(await cairn(`call give {"id":"desk","to":"bob"} --dry-run --key ${other} --url ${url}`)).toMatch(
     /^it would succeed with "desk"\nemits .*\nadds assets "desk": {"owner":"bob"}\nnothing was submitted/,
   );

@@ -13,6 +13,7 @@ import { answerOfBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { story } from "../../fixtures/story.ts";
 import { runQueued } from "../queuedCommands.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const HEAD = `import { application, collection, event } from "cairn-ledger/application";
 import { z } from "zod";`;
@@ -75,7 +76,9 @@ async function write(operation: object): Promise<string> {
     const { id, status, height } = await pair.outcome(operation, SHORT_LIVED);
     if (status === "expired") continue;
     expect(status).toBe("irreversible");
-    await expect.poll(async () => (await fetch(`${north.url}/v1/blocks/${height}/proof`)).status, PATIENTLY).toBe(200);
+    await expect
+      .poll(async () => (await fetchAsOwner(`${north.url}/v1/blocks/${height}/proof`)).status, PATIENTLY)
+      .toBe(200);
     return id;
   }
 }
@@ -139,7 +142,7 @@ step(
     await cairn(`producers approve ${id} north --yes`);
     await write({ idle: {} });
     const { height } = (await north.fetchStatus()).irreversible;
-    const hasPruned = async ({ url }: NodeProcess) => (await fetch(`${url}/v1/blocks/${height}`)).status === 410;
+    const hasPruned = async ({ url }: NodeProcess) => (await fetchAsOwner(`${url}/v1/blocks/${height}`)).status === 410;
     while (!((await hasPruned(north)) && (await hasPruned(south)))) {
       // A node keeps the 512 blocks below its snapshot, and makes a snapshot only after a new block.
       const isShort = (await north.fetchStatus()).irreversible.height < height + 520;

@@ -16,6 +16,7 @@ import { answerOfBuilt, runBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { createDocumentClient } from "../../soak/everything/documentClient.ts";
 import { runQueued } from "../queuedCommands.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const SOURCE = `import { accounts, allow, approvedBy } from "cairn-ledger/accounts/v2";
 import { application } from "cairn-ledger/application";
@@ -52,7 +53,8 @@ async function fillChain(holder: NodeProcess): Promise<void> {
   await poll(
     "the upgrade",
     timeoutMs,
-    async () => (await (await fetch(`${holder.url}/v1/producers`)).json()).versions.application === 2 || undefined,
+    async () =>
+      (await (await fetchAsOwner(`${holder.url}/v1/producers`)).json()).versions.application === 2 || undefined,
     250,
   );
 

@@ -5,6 +5,7 @@ import type { NodeStatus } from "../../../src/client/responseGuards.ts";
 import { poll } from "../../../tools/network/processes.ts";
 import type { Reader } from "./guide.ts";
 import { Terminal } from "./terminal.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const SERVES_WITHIN_MS = 100_000;
 
@@ -20,7 +21,7 @@ export class Organisation extends Terminal {
 
   /** Returns undefined while the node does not serve. */
   async status(): Promise<NodeStatus | undefined> {
-    const answer = await fetch(`${this.#url}/v1/status`).catch(() => undefined);
+    const answer = await fetchAsOwner(`${this.#url}/v1/status`).catch(() => undefined);
     return answer?.ok === true ? ((await answer.json()) as NodeStatus) : undefined;
   }
 

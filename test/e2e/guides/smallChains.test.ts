@@ -6,6 +6,7 @@ import { reservePorts } from "../../fixtures/resources.ts";
 import { story } from "../../fixtures/story.ts";
 import { blocksOf, commandsOf, readGuide } from "./page.ts";
 import { Terminal } from "./terminal.ts";
+import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const [one, two, three] = [await openTerminal(), await openTerminal(), await openTerminal()];
 
@@ -86,7 +87,7 @@ describe.each([
 describe("A chain of one producer", () => {
   const step = story("An operator goes on after a start from an older disk image");
   const readHalt = async (): Promise<NodeStatus["problems"][number] | undefined> => {
-    const answer = await fetch(one.withOwnPorts("http://127.0.0.1:26601/v1/status"));
+    const answer = await fetchAsOwner(one.withOwnPorts("http://127.0.0.1:26601/v1/status"));
     return ((await answer.json()) as NodeStatus).problems.find(({ code }) => code === "HALTED");
   };
 

@@ -55,6 +55,7 @@ async function serveDocument(token?: string) {
   });
   const app = await makeHttpApp(Object.assign(new FakeNode(), { documents: () => service }), {
     token,
+    isOpen: true,
     origins: [ORIGIN],
     log: SILENT,
   });
@@ -215,7 +216,7 @@ test("A listed page uploads, but only under its own new id or that of a document
   }
 });
 
-test("The routes for backups need a token only on a node that has tokens, and refuse pages", async () => {
+test("The routes for backups need a token, except on an open node, and refuse pages", async () => {
   for (const [token, origin, status] of [
     [undefined, undefined, 200],
     [undefined, ORIGIN, 403],

@@ -7,14 +7,14 @@ import { answerOf } from "../../fixtures/commandLine.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 
 test.each([
-  [false, "nothing", false, []],
-  [false, "writing", true, ["PEER_PORT_TAKES_WRITES"]],
-  [false, "everything", false, ["PEER_PORT_OPEN"]],
-  [true, "nothing", false, []],
-  [true, "writing", true, ["HTTP_OPEN"]],
-  [true, "everything", true, []],
-] as const)("Private: %s, token for %s, public HTTP: %s gives %j", (isPrivate, tokenFor, isHttpPublic, codes) => {
-  expect([...listAccessProblems({ isPrivate, tokenFor, isHttpPublic })].map(({ code }) => code)).toEqual(codes);
+  [false, "nothing", []],
+  [false, "writing", ["PEER_PORT_TAKES_WRITES"]],
+  [false, "everything", ["PEER_PORT_OPEN"]],
+  [true, "nothing", []],
+  [true, "writing", []],
+  [true, "everything", []],
+] as const)("Private: %s, token for %s gives %j", (isPrivate, tokenFor, codes) => {
+  expect([...listAccessProblems({ isPrivate, tokenFor })].map(({ code }) => code)).toEqual(codes);
 });
 
 test("The doctor warns of closed HTTP on an open chain, and not on a private one", async () => {
