@@ -1,6 +1,9 @@
 /** A TCP relay between callers and a node, which can lose what they send, or break their connections. */
 import { once } from "node:events";
+import { mkdirSync, rmSync, symlinkSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { dirname } from "node:path";
+import { locateLocalToken } from "../../../src/client/request/localTokenFile.ts";
 
 export const RELAY_FAULTS = ["loses requests", "loses answers", "breaks at requests", "breaks at answers"] as const;
 
@@ -17,6 +20,12 @@ export class Relay {
   static async open(nodeUrl: string): Promise<Relay> {
     const relay = new Relay(Number(new URL(nodeUrl).port));
     await once(relay.#server.listen(0, "127.0.0.1"), "listening");
+    // Callers of the relay use the node's local token, which changes at each restart.
+    const link = locateLocalToken(new URL(relay.url));
+    mkdirSync(dirname(link), { recursive: true, mode: 0o700 });
+    rmSync(link, { force: true });
+    symlinkSync(locateLocalToken(new URL(nodeUrl)), link);
+    relay.#server.once("close", () => rmSync(link, { force: true }));
     return relay;
   }
 
