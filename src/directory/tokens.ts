@@ -42,7 +42,7 @@ export function readTokensFile(file: string): Token[] {
     if (/^\s*(?:#|$)/.test(line)) return [];
     const token = parseToken(line.trim().replaceAll(/\s+/g, " "));
     if (token !== undefined) return token;
-    const form = "must be NAME RIGHT SECRET, such as grafana read 5f0c81d2ae";
+    const form = "must be NAME RIGHT SECRET, with a random secret such as 5f0c81d2ae";
     throw new Failure("invalid", `http.tokensFile: ${file}, line ${index + 1}: ${form}`);
   });
 }

@@ -133,7 +133,7 @@ describe("Tokens of HTTP", () => {
     ]);
   });
 
-  test.each(["7ea1", "grafana 7ea1", "grafana reads 7ea1", "grafana read 7ea1 x"])(
+  test.each(["7ea1", "grafana 7ea1", "grafana reads 7ea1", "grafana read 7ea1 x", "grafana read SECRET"])(
     "The wrong token %s is refused, and the message hides it",
     (token) => {
       const [problem] = problems(`[http]\ntokens = ["${token}"]`);

@@ -129,6 +129,24 @@ test("A node whose user has no writable home serves, and says how commands get i
   );
 });
 
+test("A command that is given the local token's file sends it to no other host or port", async () => {
+  const { port, secret, localTokenFile } = await serve();
+  for (const [host, at] of [
+    ["127.0.0.2", port],
+    ["127.0.0.1", 0],
+  ] as const) {
+    const other = await listenAsOther(host, at);
+    await answerOf(["status", "--url", `http://${host}:${other.port}`], home, { CAIRN_TOKEN_FILE: localTokenFile });
+    expect([other.received.length > 0, other.received.join().includes(secret)]).toEqual([true, false]);
+  }
+});
+
+test("cairn dev refuses the directory of a real chain, which it would rewrite and serve to everybody", async () => {
+  await answerOf(["testnet", "net", "--producers", "1"], home);
+  const { status, err } = await answerOf(["dev", "--dir", "net"], home);
+  expect([status, err]).toEqual([2, expect.stringContaining("try a copy with --from")]);
+});
+
 test("The link of cairn explorer has a token that only reads", async () => {
   const { url, secret } = await serve();
   const { out } = await answerOf(["explorer", "--url", url], home, { HOME: home });
@@ -136,6 +154,7 @@ test("The link of cairn explorer has a token that only reads", async () => {
   expect([page, out.includes(secret)]).toEqual([`${url}/`, false]);
   expect(await statusWith(`${url}/v1/status`, token)).toBe(200);
   expect(await statusWith(`${url}/v1/transactions`, token, "POST")).toBe(403);
+  expect((await answerOf(["explorer", "--url", url, "--token-file", "local.token"], home)).out).toBe(out);
   const refused = await answerOf(["explorer", "--url", url, "--token", "wrong"], home);
   expect([refused.status, refused.out]).toEqual([1, ""]);
 });
@@ -149,8 +168,9 @@ test("Tokens come from a file, and a broken file changes nothing and shows no se
   expect(await statuses()).toEqual([200, 401]);
   writeFileSync(tokensFile, "shop read two\nshop hidden\n");
   expect(() => server.setAccess({ token: undefined, tokensFile })).toThrow(
-    new Error(`http.tokensFile: ${tokensFile}, line 2: must be NAME RIGHT SECRET, such as grafana read 5f0c81d2ae`)
-      .message,
+    new Error(
+      `http.tokensFile: ${tokensFile}, line 2: must be NAME RIGHT SECRET, with a random secret such as 5f0c81d2ae`,
+    ).message,
   );
   expect(await statuses()).toEqual([200, 401]);
   writeFileSync(tokensFile, "shop read two\n");

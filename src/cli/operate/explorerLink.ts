@@ -1,5 +1,6 @@
 /** `cairn explorer`: prints a link that opens a node's explorer, already signed in. */
 import { LocalToken } from "../../client/request/localToken.ts";
+import { isLocalToken } from "../../client/request/localTokenText.ts";
 import { findToken, normalizeBaseUrl } from "../../client/request/nodePool.ts";
 import { deriveExplorerToken } from "../../directory/tokens.ts";
 import { createCliClient, narrowFlagsToNode, resolveTokens, resolveUrls } from "../client.ts";
@@ -18,9 +19,11 @@ export async function explorerCommand(flags: Flags["explorer"]): Promise<ExitSta
   return EXIT.ok;
 }
 
-/** The token stands in the fragment, which a browser sends to no server. Without `given`, it can only read. */
+/** The token stands in the fragment, which a browser sends to no server. In place of a local token, it has one that only reads. */
 export function formatExplorerLink(url: string, given?: string): string {
-  if (given) return `${url}/#token=${encodeURIComponent(given)}`;
   const local = new LocalToken(url).find();
-  return local?.token === undefined ? `${url}/` : `${local.url}/#token=${deriveExplorerToken(local.token)}`;
+  const token = given || local?.token;
+  if (token === undefined) return `${url}/`;
+  if (!isLocalToken(token)) return `${url}/#token=${encodeURIComponent(token)}`;
+  return `${local?.url ?? url}/#token=${deriveExplorerToken(token)}`;
 }

@@ -157,14 +157,16 @@ async function runChain(flags: Flags["dev"], host: ChainHost, ending: Promise<"e
 }
 
 /**
- * Throws a Failure (exit status 2) if the chain has producers that this command does not run, since a replay rewrites
- * the blocks and the vote record.
+ * Throws a Failure (exit status 2) unless this command has made the chain and runs all its producers, since it rewrites
+ * the blocks and the vote record, and serves them without a token.
  */
 function assertReplayable(dir: string, { chain }: Flags["dev"]): void {
   const genesis = readGenesisFile(join(dir, NODE_FILES.genesis));
-  if (!genesis.ok || genesis.value.producers.length === 1 || (chain !== undefined && isDevChain(genesis.value))) return;
-  const why = `${dir} has a chain with several producers, whose blocks cairn dev would replace`;
-  throw new Failure("invalid", `${why}; choose another --dir, or run this node with cairn start`);
+  if (!genesis.ok) return;
+  const { producers, terms } = genesis.value;
+  if (isDevChain(genesis.value) && !terms.private && (producers.length === 1 || chain !== undefined)) return;
+  const why = `${dir} has another chain, whose blocks cairn dev would replace`;
+  throw new Failure("invalid", `${why}; choose another --dir, try a copy with --from, or run it with cairn start`);
 }
 
 /**
