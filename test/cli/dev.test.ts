@@ -24,7 +24,10 @@ const root = scratchDirectory();
 
 function makeChain(name: string, producers = "1"): string {
   const dir = join(root, name);
-  makeNetwork(dir, parseNetworkPlan({ engine: "raft", producers, followers: "0", basePort: "26600" }, "dev"));
+  makeNetwork(
+    dir,
+    parseNetworkPlan({ engine: "raft", producers, followers: "0", basePort: "26600", open: true }, "dev"),
+  );
   return dir;
 }
 
@@ -75,7 +78,7 @@ it("A replay gives the second producer of a further chain the same chain, withou
   const [node, partner] = ["node0", "node1"].map((name) => join(root, "pair", name));
   makeNetwork(
     dirname(node),
-    parseNetworkPlan({ engine: "bft", producers: "2", followers: "0", basePort: "26600" }, "dev"),
+    parseNetworkPlan({ engine: "bft", producers: "2", followers: "0", basePort: "26600", open: true }, "dev"),
   );
   mkdirSync(join(partner, "snapshots"));
   await replayChain(node, partner);

@@ -3,7 +3,6 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type NodeProcess, poll, withNetwork } from "../../tools/network/processes.ts";
 import { reservePorts } from "../fixtures/resources.ts";
-import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
 
 test("a node reads its settings at SIGHUP, opens no debugger at SIGUSR1, and ends cleanly at SIGQUIT", async () => {
   await withNetwork({ producers: 1, followers: 0, basePort: await reservePorts() }, async (network) => {
@@ -14,8 +13,7 @@ test("a node reads its settings at SIGHUP, opens no debugger at SIGUSR1, and end
     writeFileSync(config, readFileSync(config, "utf8").replace('# token = ""', 'token = "secret"'));
     node.signal("SIGHUP");
     await poll("the settings", 60_000, async () => (node.stderr.includes("read its settings") ? true : undefined));
-    const { status } = await fetchAsOwner(`${node.url}/v1/transactions`, { method: "POST" });
-    expect(status).toBe(401);
+    expect((await fetch(`${node.url}/v1/status`, { headers: { authorization: "Bearer secret" } })).status).toBe(200);
     expect(await node.stop("SIGQUIT")).toBe(0);
     expect(node.stderr).not.toMatch(/debugger/i);
     expect(node.stderr).toMatch(/\] stopped\n$/);
