@@ -24,10 +24,8 @@ const root = scratchDirectory();
 
 function makeChain(name: string, producers = "1"): string {
   const dir = join(root, name);
-  makeNetwork(
-    dir,
-    parseNetworkPlan({ engine: "raft", producers, followers: "0", basePort: "26600", open: true }, "dev"),
-  );
+  const plan = parseNetworkPlan({ engine: "raft", producers, followers: "0", basePort: "26600" }, "dev");
+  makeNetwork(dir, { ...plan, isDevelopment: true });
   return dir;
 }
 

@@ -266,8 +266,8 @@ describe("`cairn kv get`", () => {
 
 describe("The node's page", () => {
   beforeEach(() => {
-    const [plain, headers] = [fetch, getOwnerHeaders(kv.url)];
-    vi.stubGlobal("fetch", (url: string, init?: RequestInit) => plain(url, { headers, ...init }));
+    const plain = fetch;
+    vi.stubGlobal("fetch", (url: string, init?: RequestInit) => plain(url, { ...init, headers: getOwnerHeaders(url) }));
     return () => void vi.unstubAllGlobals();
   });
 

@@ -49,7 +49,7 @@ test("The browser bundles are small, and submit, read, stream and verify with no
     const documents = readFileSync(join(dir, "documents.js"), "utf8");
     expect(documents.length).toBeLessThan(250 * 1024);
     for (const each of [bundle, light, documents]) expect(/["'`]node:|\brequire\(/.test(each)).toBe(false);
-    await network.startAll();
+    await network.startAll(["--dev-http"]);
     await network.awaitLeader();
     const url = network.nodes[0]?.url ?? "";
     const told = await inPage(bundle, { url }, CLIENT_PAGE);
