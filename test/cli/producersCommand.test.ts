@@ -108,7 +108,7 @@ test.each([false, true])(
     const key = nodeKeyFromSeed(new Uint8Array(32).fill(7));
     expect(writeNodeDirectory(dir, { genesis, key, settings: {} }).ok).toBe(true);
     const replace = `node0=${nodeKeyFromSeed(new Uint8Array(32).fill(8)).publicKey}`;
-    const flags = ["--replace", replace, "--keep-accounts", "--force", "--url", server.url];
+    const flags = ["--replace", replace, "--force", "--url", server.url];
     const { status, err } = await answerOf(["producers", "propose", dir, ...flags], root);
     await server.close();
     expect([status, err]).toEqual([EXIT.no, expect.stringContaining("the change was not made")]);
@@ -148,7 +148,7 @@ test("propose names the nodes that stop while it waits, and continues when they 
   expect(writeNodeDirectory(dir, { genesis: node.genesis, key, settings: {} }).ok).toBe(true);
   const replace = `node0=${nodeKeyFromSeed(new Uint8Array(32).fill(8)).publicKey}`;
   const { status, out, err } = await answerOf(
-    ["producers", "propose", dir, "--replace", replace, "--keep-accounts", "--force", "--url", url],
+    ["producers", "propose", dir, "--replace", replace, "--force", "--url", url],
     root,
   );
   await restarted;

@@ -2,8 +2,9 @@
 
 Usage: python3 sign_and_prove.py URL TICKET TITLE
 It needs the package cryptography, and genesis.json, ann.key and check_proof.py in the working directory.
+Except under cairn dev, it needs a token that may write in CAIRN_TOKEN.
 """
-import hashlib, json, secrets, subprocess, sys
+import hashlib, json, os, secrets, subprocess, sys
 from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
@@ -15,11 +16,12 @@ canonical = json.dumps(genesis, sort_keys=True, separators=(",", ":"), ensure_as
 chain_id = hashlib.sha256(canonical.encode()).hexdigest()
 key = keys.load_pem_private_key(Path("ann.key").read_bytes(), None)
 author = key.public_key().public_bytes(keys.Encoding.Raw, keys.PublicFormat.Raw).hex()
+common = {"content-type": "application/json", "authorization": "Bearer " + os.environ.get("CAIRN_TOKEN", "")}
 
 def request(path, body=None, headers={}):
     data = body and json.dumps(body).encode()
     try:
-        return urlopen(Request(url + path, data, {"content-type": "application/json", **headers}))
+        return urlopen(Request(url + path, data, {**common, **headers}))
     except HTTPError as error:
         if (failure := json.load(error)["error"]).get("applicationCode") != "IDEMPOTENCY_KEY_USED":
             sys.exit(failure["message"])

@@ -9,7 +9,7 @@ import { z } from "zod";
 import { application, collection, event, fail } from "../../../src/application/index.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type SoleNode, startSoleNode } from "../../fixtures/soleNode.ts";
-import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
+import { fetchAsOwner, getOwnerHeaders } from "../../../tools/network/fetchAsOwner.ts";
 
 const tickets = () =>
   application("tickets", { tickets: collection<string>(), opened: event<object>() })
@@ -51,8 +51,9 @@ it("The Python program of the manual submits, checks a proof, and resumes from i
   writeFileSync(join(root, "ann.key"), privateKey.export({ type: "pkcs8", format: "pem" }));
   copyFileSync(node.genesisFile, join(root, "genesis.json"));
   copyFileSync(new URL("../../../tools/proofs/check_proof.py", import.meta.url), join(root, "check_proof.py"));
+  const env = { ...process.env, CAIRN_TOKEN: getOwnerHeaders(node.url).authorization.split(" ")[1] };
   const run = async (...words: string[]) =>
-    (await promisify(execFile)("/usr/bin/python3", ["tickets.py", node.url, ...words], { cwd: root })).stdout;
+    (await promisify(execFile)("/usr/bin/python3", ["tickets.py", node.url, ...words], { cwd: root, env })).stdout;
   const printed = (await run("a", "Müller")).trimEnd().split("\n");
   expect(printed).toEqual([expect.stringMatching(/^proven in block \d+$/), '{"opened": {"id": "a"}}']);
   await post(node, await signedFor(node, '{"open":{"id":"b","title":"between"}}'));
