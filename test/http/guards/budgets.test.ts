@@ -116,7 +116,7 @@ function makeNode(name = "kv"): FakeNode {
 }
 
 async function serve(node: FakeNode, memory: HttpOptions["memory"] = MEMORY, token?: string): Promise<FastifyInstance> {
-  const app = await makeHttpApp(node, { token, log: SILENT, memory });
+  const app = await makeHttpApp(node, { token, isOpen: true, log: SILENT, memory });
   onTestFinished(() => app.close());
   return app;
 }

@@ -45,7 +45,12 @@ it.each([["snapshot", "--out"], ["backup"]])(
   async (kind, ...flags) => {
     expect(await answerOf([kind, "create", "source", ...flags, kind], root)).toMatchObject({ status: 0 });
     const dir = join(root, `from-${kind}`);
-    expect(await answerOf([kind, "restore", kind, dir, "--listen", await reserveAddress()], root)).toMatchObject({
+    expect(
+      await answerOf(
+        [kind, "restore", kind, dir, "--genesis", "source/genesis.json", "--listen", await reserveAddress()],
+        root,
+      ),
+    ).toMatchObject({
       status: 0,
     });
     const grow = vi.spyOn(State.prototype, "buildTreeStep").mockClear();

@@ -42,6 +42,8 @@ test("a client asks its other nodes whether the transaction failed", async () =>
     await reserveAddress(),
     "--peer",
     directoryOf(dir).config.p2p.listen,
+    "--genesis",
+    "source/genesis.json",
   ];
   expect((await answerOf(restore, root)).out).toContain("signed by");
 
