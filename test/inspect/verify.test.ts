@@ -170,7 +170,7 @@ describe("state.db and index.db are compared with the chain, which is executed a
       database.exec(
         "UPDATE pages SET entries = CAST(substr(entries, 17) AS BLOB); UPDATE segments SET entries = entries - 1",
       );
-      database.exec("UPDATE segments SET fences = (SELECT substr(entries, 1, 4) FROM pages)");
+      database.exec("UPDATE segments SET checksums = NULL, fences = (SELECT substr(entries, 1, 4) FROM pages)");
     });
     expect(fewer.fault).toMatchObject({ kind: "index entry", detail: expect.stringContaining("is not in the index") });
   });

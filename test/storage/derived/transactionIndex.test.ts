@@ -195,3 +195,52 @@ test("entries are sorted by prefix, and equal ones keep their order", async () =
     }),
   );
 });
+
+/** Writes a segment of three pages. */
+function flushBlock(model = new Model()): Model {
+  model.addBlock(1_200);
+  index.flush();
+  return model;
+}
+
+function flipBit(table: string, column: string, byte: number): void {
+  const row = `rowid = (SELECT min(rowid) FROM ${table})`;
+  const value = connection.prepare<[], Buffer>(`SELECT ${column} FROM ${table} WHERE ${row}`).pluck().get()!;
+  value[byte]! ^= 0x80;
+  connection.prepare(`UPDATE ${table} SET ${column} = ? WHERE ${row}`).run(value);
+}
+
+test.each([
+  ["an id", "pages", "entries", 16 * 5 + 4],
+  ["a position", "pages", "entries", 16 * 5 + 12],
+  ["the first fence", "segments", "fences", 3],
+  ["a later fence", "segments", "fences", 7],
+])("damage to %s fails a lookup, which must not miss its transaction", (_, table, column, byte) => {
+  const model = flushBlock();
+  flipBit(table, column, byte);
+  crashAndReopen();
+  expect(() => model.expectAllFound(1)).toThrow("has a wrong checksum");
+});
+
+test("a segment whose status is damaged is still searched", () => {
+  const model = flushBlock();
+  connection.exec("PRAGMA ignore_check_constraints = ON; UPDATE segments SET status = 'lave'");
+  crashAndReopen();
+  model.expectAllFound(1);
+});
+
+test("a merge gives a damaged page no new checksum", () => {
+  const model = new Model();
+  while (model.height < 8) flushBlock(model);
+  flipBit("pages", "entries", 16 * 5 + 4);
+  expect(finishUpkeep).toThrow("has a wrong checksum");
+});
+
+test("an index without checksums gets them when it is opened", () => {
+  const model = flushBlock();
+  connection.exec("ALTER TABLE segments DROP COLUMN checksums");
+  crashAndReopen();
+  model.expectAllFound(1);
+  flipBit("pages", "entries", 16 * 5 + 4);
+  expect(() => model.expectAllFound(1)).toThrow("has a wrong checksum");
+});
