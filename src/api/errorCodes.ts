@@ -47,6 +47,11 @@ export const ERRORS = {
     meaning: "The route needs a body.",
     example: "the body must contain a transaction",
   },
+  KEY_IN_HEADER: {
+    status: 400,
+    meaning: "The request has the header Idempotency-Key, which only a gateway takes.",
+    example: "a node takes no header Idempotency-Key, because no signature covers it",
+  },
   NOT_JSON: {
     status: 400,
     meaning: "The body is not valid JSON.",
@@ -493,7 +498,7 @@ export const ERRORS = {
   },
   BUSY: {
     status: 503,
-    meaning: "The node is overloaded.",
+    meaning: "The node is overloaded, or cannot judge the transaction.",
     message: "too many requests at once; try again",
   },
   STOPPING: {

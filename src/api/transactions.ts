@@ -83,7 +83,6 @@ export const transactionRoute = route({
   description:
     "A 404 is final if from <= expiresAt < to in details.absentIfExpired. details.absentThrough is a block " +
     "up to which the chain does not have the transaction; a node that lacks the first blocks leaves it out. " +
-    "After several recoveries, details.olderChains names the chains before the one that this chain continues. " +
     "The node may not know a transaction of an earlier chain that expires before details.unrecordedBefore.",
   params: idParams,
   query: z.strictObject({ proof: flag.default(false).meta({ example: "false" }) }),

@@ -108,11 +108,6 @@ test("--reset-time is refused while the other producers can commit", async () =>
   expect(stopped).toMatchObject({ status: 2, out: expect.stringContaining("its time goes back to this machine's") });
 });
 
-test("--reset-time sets no conditions for the nodes if the old transactions are signed", async () => {
-  await makeOldChain("authors", { time: Date.now() + YEAR_MS, blockIntervalMs: 1, isSigned: true });
-  expect(await recover("authors", "--reset-time", "--confirm")).toMatchObject({ status: 0, err: "" });
-});
-
 test("The old directory of a recovered chain confirms no more writes, until its operator gives up the new chain", async () => {
   await makeOldChain("left", { time: Date.now(), blockIntervalMs: YEAR_MS });
   const { chainId } = JSON.parse((await recover("left", "--reset-time", "--confirm", "--json")).out);
@@ -181,14 +176,15 @@ test("The doctor and a recovery tell of the other history that a stopped produce
   );
 });
 
-test("After --reset-time, a transaction of a pruned block is never said to be absent", async () => {
+test("--reset-time refuses to go without pruned transactions, and they are never said to be absent", async () => {
   const time = Date.now();
   await makeOldChain("pruned", { time, blockIntervalMs: YEAR_MS, blocks: 3 });
   deleteBlocks(join(root, "pruned/node0"), 2);
   expect(await recover("pruned", "--reset-time", "--confirm")).toMatchObject({
-    status: 0,
-    err: expect.stringContaining("lacks some transactions that have not expired"),
+    status: 1,
+    err: expect.stringContaining("add --risk-running-twice"),
   });
+  expect(await recover("pruned", "--reset-time", "--confirm", "--risk-running-twice")).toMatchObject({ status: 0 });
   const out = join(root, "pruned/out");
   const chains = PredecessorChains.open(out, toGenesis(readGenesisFile(join(out, "genesis.json")).value), (why) =>
     expect.fail(why),
@@ -205,16 +201,18 @@ test("A pruned transaction is never said to be absent, although the chain has lo
   const http = await startHttp(node.api, { ...config.http, transactionBytes: config.transactionBytes, log: SILENT });
   const lower = ["producers", "propose", "lowered/node0", "--limit", "expiryAheadMs=40000", "--yes"];
   expect(await cairn(...lower)).toMatchObject({ status: 0 });
+  const { time } = node.api.status().irreversible;
   await http.close();
   await node.stop();
   vi.useRealTimers();
   deleteBlocks(join(root, "lowered/node0"), 2);
-  expect(await recover("lowered", "--reset-time", "--confirm")).toMatchObject({ status: 0 });
+  expect(await recover("lowered", "--reset-time", "--confirm", "--risk-running-twice")).toMatchObject({ status: 0 });
   const out = join(root, "lowered/out");
   const genesis = toGenesis(readGenesisFile(join(out, "genesis.json")).value);
   const chains = PredecessorChains.open(out, genesis, (why) => expect.fail(why));
   expect([genesis.limits.expiryAheadMs, chains?.find(computeTransactionId(old!))]).toEqual([40_000, undefined]);
   expect(chains?.absentFrom).toBeGreaterThan(attachTransactionId(old!).expiresAt);
+  expect(genesis.continues?.latestExpiry).toBeGreaterThanOrEqual(time + LIFETIME_MS);
 });
 
 test("A later recovery from a pruned node keeps the transactions from before a reset of the time", async () => {
@@ -241,7 +239,7 @@ test("A later recovery from a pruned node keeps the transactions from before a r
   fs.renameSync(state, aside);
   expect((await recover("second", "--reset-time")).err).toContain("Copy genesis.state from another node");
   fs.renameSync(aside, state);
-  const recovered = await recover("second", "--reset-time", "--confirm");
+  const recovered = await recover("second", "--reset-time", "--confirm", "--risk-running-twice");
   expect(recovered).toMatchObject({ status: 0, err: expect.not.stringContaining("Copy genesis.state") });
   const out = join(root, "second/out");
   const genesis = toGenesis(readGenesisFile(join(out, "genesis.json")).value);
@@ -262,10 +260,7 @@ test("A chain that is a year ahead says so, and --reset-time brings it back with
     .toContainEqual(expect.objectContaining({ code: "CHAIN_TIME_AHEAD", action: remedy }));
   await ahead.stop();
 
-  expect(await recover("ahead", "--reset-time", "--confirm")).toMatchObject({
-    status: 0,
-    err: expect.stringMatching(/^warning: unsigned transactions .* needs genesis\.state until then\s*$/),
-  });
+  expect(await recover("ahead", "--reset-time", "--confirm")).toMatchObject({ status: 0, err: "" });
   copyKeyInto(root, "ahead/node0/node.key", "new");
   const flags = ["--yes", "--vote-record", "first"];
   const ports = ["--listen", `127.0.0.1:${basePort}`, "--http", `127.0.0.1:${basePort + 1}`];

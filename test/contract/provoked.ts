@@ -71,7 +71,7 @@ export function* provoked(contract: ContractDocument, self: string): Generator<C
   const again = JSON.stringify({ ...JSON.parse(PUT), nonce: "ab".repeat(16), expiresAt: Date.now() + 50_000 });
   yield post("a transaction", 200, JSON_HEADERS, again, "?wait=irreversible");
   yield post("the same again", 409, JSON_HEADERS, again, "?wait=irreversible");
-  yield post("the same again, without waiting", 409, JSON_HEADERS, again);
+  yield post("the same again, without waiting", 409, JSON_HEADERS, again, "?wait=accepted");
   const batch = operationOf(contract, "submitBatch");
   const lines = `${PUT}\n`.repeat(100_001);
   const headers = { "content-type": "application/x-ndjson" };

@@ -32,9 +32,21 @@ describe("POST /v1/transactions", () => {
   test.each([
     ["", "idempotency-key", "application/json"],
     ["/batch", "x-idempotency-key", "application/x-ndjson"],
-  ])("The answer of /v1/transactions%s warns that the header %s has no effect", async (path, header, type) => {
-    const answer = await post(new FakeNode(), PUT, path, { "content-type": type, [header]: "order 7" });
-    expect(answer.json()).toMatchObject({ warning: expect.stringContaining("has no effect") });
+    ["/stream", "idempotency-key", "application/octet-stream"],
+  ])("/v1/transactions%s refuses the header %s, and submits nothing", async (path, header, type) => {
+    const node = new FakeNode();
+    const answer = await post(node, PUT, path, { "content-type": type, [header]: "order 7" });
+    expect([answer.statusCode, node.submissions]).toEqual([400, []]);
+    expect(answer.json().error).toMatchObject({
+      code: "KEY_IN_HEADER",
+      message: expect.stringContaining('{"cairn.idempotencyKey": KEY}'),
+    });
+  });
+
+  test("A request without `wait` is answered when its transaction is irreversible", async () => {
+    const node = new FakeNode();
+    await post(node, PUT);
+    expect(node.submissions).toMatchObject([{ wait: "irreversible" }]);
   });
 
   test("An operation is submitted as a transaction, and its result is the answer", async () => {

@@ -25,6 +25,7 @@ export function addCommands(program: Command) {
       collectRepeatedOption,
     )
     .option("--reset-time", "begin the new chain at this machine's time, because the old chain's time is ahead of it")
+    .option("--risk-running-twice", "go on although the new chain could execute some old transactions again")
     .option("--out <dir>", "a new or empty directory; receives genesis.json and the state", "recovered")
     .option("--confirm", "proceed: you have read the conditions below")
     .option("--json", "print JSON")

@@ -198,7 +198,8 @@ export class ChainQueryService extends ChainReads {
     const { indexedFrom = 0, queuedHeight } = this.#derived;
     const isIndexing =
       indexedFrom > Math.max(1, first) || (this.#derived.getIndexedHeight() ?? Infinity) < queuedHeight;
-    const missing = { status: "unknown", ...this.#predecessors?.scope } as const;
+    const unrecordedBefore = this.#predecessors?.absentFrom ?? 0;
+    const missing = { status: "unknown", ...(unrecordedBefore > 0 && { unrecordedBefore }) } as const;
     const unknown = { ...missing, ...(isIndexing && { isIndexing }) };
     const places = [...(await this.#derived.lookupTransaction(id)), ...this.archive.lookupTransaction(id)];
     for (const place of places) {
@@ -210,7 +211,7 @@ export class ChainQueryService extends ChainReads {
     if (places.some((place) => place.height < first)) return { status: "unknown", keptFrom: first };
     const isHeld = places.every((place) => this.blockAt(place.height) !== undefined);
     if (!isSearched || !isHeld) return unknown;
-    const absentIfExpired = { from: Math.max(absentFrom, this.#predecessors?.absentFrom ?? 0), to: time };
+    const absentIfExpired = { from: Math.max(absentFrom, unrecordedBefore), to: time };
     if (absentIfExpired.from === 0) return { ...missing, absentThrough: { height, time }, absentIfExpired };
     return absentIfExpired.from < time ? { ...unknown, absentIfExpired } : unknown;
   }

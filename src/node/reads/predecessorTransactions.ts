@@ -4,17 +4,22 @@
  * skip them.
  *
  * The value has the length of its head, the head, a record for each transaction in the order of the ids, and the
- * receipts. A record:
+ * receipts. A signed transaction has a second record under its content id. A record:
  *
  *     id (16 bytes: nobody finds two with the same) | height (6) | index (4) | chain (2) | place of its receipt (4)
  */
 import { join } from "node:path";
+import { computeContentId, computeTransactionId, decodeTransaction } from "../../../chain/block/transaction.ts";
 import type { ContinuedChain, Genesis } from "../../../chain/genesis.ts";
+import { isProducerChange } from "../../../chain/producers/producerChange.ts";
 import { SNAPSHOT_PART_BYTES } from "../../../chain/snapshot.ts";
 import { findPartitionPoint } from "../../../base/binarySearch.ts";
-import { concatBytes, utf8 } from "../../../base/bytes.ts";
+import { BoundedMap } from "../../../base/boundedMap.ts";
+import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { type Decoded, hash, message, repeated, uint } from "../../../base/codec.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
+import { splitKey } from "../../application/idempotency/keyedCalls.ts";
+import { decodeJson, readOperations } from "../../application/json.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";
@@ -35,6 +40,8 @@ const RECEIPT_MAX_BYTES = 300;
 const CHAINS_MAX = 1_000;
 /** Number of records that are read together. */
 const RECORDS_PER_READ = 32_768;
+/** Number of copies with a new signature whose ids a node remembers for lookups. */
+const COPIES_MAX = 10_000;
 
 export const earlierTransactionsMessage = message("EarlierTransactions", {
   /** Block time from which all transactions are recorded, ms; 0 if no transaction is omitted. */
@@ -51,14 +58,6 @@ export interface EarlierTransaction {
   readonly place: TransactionPlace;
   /** The receipt; undefined if it was not retained. */
   readonly receipt: Uint8Array | undefined;
-}
-
-/** Which transactions of the chains before this one a node knows. */
-export interface PredecessorScope {
-  /** After several recoveries, the chains before the one that this chain continues. */
-  readonly olderChains?: readonly string[];
-  /** The node may not know a transaction of an earlier chain that expires before this time, ms. */
-  readonly unrecordedBefore?: number;
 }
 
 /** Collects transaction outcomes, newest block first, until the size limit is reached. */
@@ -79,16 +78,26 @@ export class PredecessorOutcomeCollector {
    * Adds the transactions of a block.
    * @param ids 32 bytes each
    * @param receipts undefined if unavailable
+   * @param contentIds by index; undefined for an unsigned transaction
    * @returns whether all fit
    */
-  add(height: number, ids: Uint8Array, receipts: readonly Uint8Array[] | undefined): boolean {
-    const count = ids.length / 32;
+  add(
+    height: number,
+    ids: Uint8Array,
+    receipts: readonly Uint8Array[] | undefined,
+    contentIds: readonly (Uint8Array | undefined)[] = [],
+  ): boolean {
+    const count = ids.length / 32 + contentIds.filter((id) => id !== undefined).length;
     if (!this.#hasCapacity(count, receipts?.reduce((sum, { length }) => sum + length, 0) ?? 0)) return false;
     const records = Buffer.alloc(count * RECORD_BYTES);
-    for (let index = 0; index < count; index++) {
-      const record = records.subarray(index * RECORD_BYTES, (index + 1) * RECORD_BYTES);
-      record.set(ids.subarray(32 * index, 32 * index + ID_BYTES));
-      writeRecord(record, { height, index }, 0, this.#internReceipt(receipts?.[index]));
+    for (let index = 0, at = 0; at < records.length; index++) {
+      const receipt = this.#internReceipt(receipts?.[index]);
+      for (const id of [ids.subarray(32 * index), contentIds[index]]) {
+        if (id === undefined) continue;
+        const record = records.subarray(at, (at += RECORD_BYTES));
+        record.set(id.subarray(0, ID_BYTES));
+        writeRecord(record, { height, index }, 0, receipt);
+      }
     }
     this.#records.push(records);
     this.#count += count;
@@ -274,28 +283,39 @@ export class PredecessorTransactions {
 }
 
 /**
+ * Returns the latest expiry of a transaction of an earlier chain, ms; 0 if the chain continues none. For a genesis that
+ * does not record it, this assumes that the time was not reset.
+ */
+export function getLatestOldExpiry({
+  continues,
+  time,
+  limits,
+}: Pick<Genesis, "continues" | "time" | "limits">): number {
+  return continues === undefined ? 0 : (continues.latestExpiry ?? time + limits.expiryAheadMs);
+}
+
+/**
  * Looks up transactions in the predecessors of this chain. If their records are unavailable, a transaction that they
- * might contain is not reported as absent, unless the time was reset: only the records show that.
+ * might contain is neither reported as absent nor accepted.
  */
 export class PredecessorChains {
   readonly #transactions: PredecessorTransactions | undefined;
+  /** The outcomes of submitted copies, by the id that their new signature gives them. No chain contains such an id. */
+  readonly #copies = new BoundedMap<string, EarlierTransaction>(COPIES_MAX);
+  /** A transaction that expires up to this time (ms) may have run although {@link findCopy} finds nothing. */
+  readonly #uncertainThrough: number;
   /**
    * If a lookup finds nothing and the transaction expires at or after this time (ms), no predecessor chain contains it.
    * 0 covers every expiry time.
    */
   readonly absentFrom: number;
-  /** A lookup that finds nothing reports this, because a client may be about to sign the transaction again. */
-  readonly scope: PredecessorScope;
 
-  private constructor(
-    transactions: PredecessorTransactions | undefined,
-    absentFrom: number,
-    unrecordedBefore = absentFrom,
-  ) {
+  private constructor(genesis: Genesis, transactions: PredecessorTransactions | undefined, absentFrom: number) {
     this.#transactions = transactions;
     this.absentFrom = absentFrom;
-    const olderChains = transactions?.chains.slice(1) ?? [];
-    this.scope = { ...(olderChains.length > 0 && { olderChains }), ...(unrecordedBefore > 0 && { unrecordedBefore }) };
+    // The records have content ids if the genesis has the latest expiry.
+    const knowsCopies = transactions !== undefined && genesis.continues?.latestExpiry !== undefined;
+    this.#uncertainThrough = knowsCopies ? 0 : getLatestOldExpiry(genesis);
   }
 
   /**
@@ -305,23 +325,40 @@ export class PredecessorChains {
   static open(dir: string, genesis: Genesis, failed: (why: string) => void): PredecessorChains | undefined {
     const { continues, limits, time } = genesis;
     if (continues === undefined) return undefined;
-    // Fallback for `absentFrom`: a genesis without a table begins after all earlier transactions have expired.
-    const unknown = time + 1;
     try {
       const transactions = PredecessorTransactions.open(dir, continues);
-      if (transactions === undefined) return new PredecessorChains(undefined, unknown);
+      // A genesis without a table begins after all earlier transactions have expired.
+      if (transactions === undefined) return new PredecessorChains(genesis, undefined, time + 1);
       const { since } = transactions;
-      return new PredecessorChains(transactions, since === 0 ? 0 : since + limits.expiryAheadMs);
+      return new PredecessorChains(genesis, transactions, since === 0 ? 0 : since + limits.expiryAheadMs);
     } catch (error) {
       failed(getErrorMessage(error));
-      // A signed transaction in the table can outlive the genesis time, and after a reset of the time by any length.
-      return new PredecessorChains(undefined, unknown + limits.expiryAheadMs, Number.MAX_SAFE_INTEGER);
+      return new PredecessorChains(genesis, undefined, getLatestOldExpiry(genesis) + 1);
     }
   }
 
   /** Finds a transaction in the earlier chains. Throws a system error. */
   find(id: Uint8Array): EarlierTransaction | undefined {
-    return this.#transactions?.find(id);
+    return this.#transactions?.find(id) ?? this.#copies.get(toHex(id));
+  }
+
+  /** Finds an encoded transaction in the earlier chains, with any signature. Throws a system error. */
+  findCopy(bytes: Uint8Array): EarlierTransaction | undefined {
+    const id = computeTransactionId(bytes);
+    const same = this.find(id);
+    const contentId = same === undefined ? computeContentId(bytes) : undefined;
+    const copied = contentId && this.#transactions?.find(contentId);
+    if (copied !== undefined) this.#copies.set(toHex(id), copied);
+    return same ?? copied;
+  }
+
+  /** Whether an encoded transaction may have run unknown to this node, and nothing would keep it from running again. */
+  mayRunAgain(bytes: Uint8Array): boolean {
+    const decoded = decodeTransaction(bytes);
+    if (!decoded.ok || decoded.value.expiresAt > this.#uncertainThrough) return false;
+    const { payload } = decoded.value;
+    const operations = readOperations(decodeJson(payload));
+    return !isProducerChange(payload) && !(operations.ok && splitKey(operations.value));
   }
 }
 

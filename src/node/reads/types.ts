@@ -55,8 +55,6 @@ export type TransactionState =
       readonly absentThrough?: { readonly height: number; readonly time: number };
       readonly absentIfExpired?: AbsentIfExpired;
       readonly keptFrom?: number;
-      /** After several recoveries, the chains before the one that this chain continues. */
-      readonly olderChains?: readonly string[];
       /** The node may not know a transaction of an earlier chain that expires before this time, ms. */
       readonly unrecordedBefore?: number;
       /** True if the index has yet to take in some stored blocks, as after a power loss. */

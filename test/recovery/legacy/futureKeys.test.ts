@@ -1,9 +1,9 @@
 /** Idempotency keys through a reset of the time. */
 import { expect, test } from "vitest";
-import { fromBinaryString, toBinaryString, utf8 } from "../../base/bytes.ts";
-import { findUse, toWeekKey, WEEK_MS } from "../../src/application/idempotency/usedKeys.ts";
-import { encodeKeyParts } from "../../src/application/key.ts";
-import { findEarlyLapse, moveFutureKeys } from "../../src/recovery/futureKeys.ts";
+import { fromBinaryString, toBinaryString, utf8 } from "../../../base/bytes.ts";
+import { findUse, toWeekKey, WEEK_MS } from "../../../src/application/idempotency/usedKeys.ts";
+import { encodeKeyParts } from "../../../src/application/key.ts";
+import { findEarlyLapse, moveFutureKeys } from "../../../src/recovery/legacy/futureKeys.ts";
 
 type Entries = (readonly [string, Uint8Array])[];
 

@@ -1,11 +1,11 @@
 /**
- * Carries idempotency keys through a reset of the time. An application looks for a key only under the present week and
- * the one before it, so the keys of later weeks move to the week in which the new chain begins.
+ * Carries the idempotency keys from before rules 9 through a reset of the time. Such a key counts only under the present
+ * week and the one before it, so the keys of later weeks move to the week in which the new chain begins.
  */
-import { compareBytes, concatBytes, fromBinaryString } from "../../base/bytes.ts";
-import type { StateView } from "../../chain/execution/application.ts";
-import type { SnapshotEntry } from "../../chain/snapshot.ts";
-import { toWeek, toWeekKey, USED_KEYS_PREFIX, WEEK_MS } from "../application/idempotency/usedKeys.ts";
+import { compareBytes, concatBytes, fromBinaryString } from "../../../base/bytes.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
+import type { SnapshotEntry } from "../../../chain/snapshot.ts";
+import { toWeek, toWeekKey, USED_KEYS_PREFIX, WEEK_MS } from "../../application/idempotency/usedKeys.ts";
 
 const USED_KEYS_END = `${USED_KEYS_PREFIX}\xff`;
 /** Number of keys that are read together. */
