@@ -72,6 +72,7 @@ export function* provoked(contract: ContractDocument, self: string): Generator<C
   yield post("a transaction", 200, JSON_HEADERS, again, "?wait=irreversible");
   yield post("the same again", 409, JSON_HEADERS, again, "?wait=irreversible");
   yield post("the same again, without waiting", 409, JSON_HEADERS, again, "?wait=accepted");
+  yield post("a key in a header", 400, { ...JSON_HEADERS, "idempotency-key": "order 7" }, again);
   const batch = operationOf(contract, "submitBatch");
   const lines = `${PUT}\n`.repeat(100_001);
   const headers = { "content-type": "application/x-ndjson" };
