@@ -1,5 +1,5 @@
 /**
- * The sandbox of trusted code is final for rules 5 to 8, since chains contain its results. If a
+ * The sandbox of trusted code is final for rules 5 to 9, since chains contain its results. If a
  * test here fails, do not change the expected value. Put the new behaviour under a new version of the rules.
  */
 import { createHash } from "node:crypto";
@@ -8,11 +8,11 @@ import { ALLOWED_GLOBALS, builtIns, REFUSED_GLOBALS } from "../../../src/runtime
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { load, outcome } from "./written.ts";
 
-const RULES = [5, 6, 7, 8];
+const RULES = [5, 6, 7, 8, 9];
 const MOST_STEPS = 1_000_000;
 const dir = scratchDirectory();
 
-it("Rules 5 to 8 allow and refuse the built-ins of 0.3.0", () => {
+it("Rules 5 to 9 allow and refuse the built-ins of 0.3.0", () => {
   const members = builtIns().flatMap(({ name, allowed }) => allowed.map((member) => `${name}.${member}`));
   const lists = [members, [...ALLOWED_GLOBALS], [...REFUSED_GLOBALS]].map((names) => [...new Set(names)].sort());
   expect(createHash("sha256").update(JSON.stringify(lists)).digest("hex").slice(0, 16)).toBe("82e43ec8acc428aa");
@@ -28,14 +28,14 @@ it.each([
   ["Array.from({ length: 90 }, (_, i) => i).filter((a) => a % 2).sort().concat([1]).includes(0)", 289],
   ['new Array(500).fill(1).join("-"); "ab".repeat(400).padStart(2000)', 3027],
   ['JSON.parse(JSON.stringify({ a: [1, 2] })); new Map([[1, 2]]).forEach(() => {}); "aba".replace(/a/g, () => "")', 5],
-] as const)("Rules 5 to 8 count the steps of 0.3.0: %s", (code, steps) => {
+] as const)("Rules 5 to 9 count the steps of 0.3.0: %s", (code, steps) => {
   const application = load(dir, `${code}; for (let i = 0; i < input; i++); return "ends"`);
   const left = MOST_STEPS - steps;
   for (const rules of RULES)
     expect([left, left + 1].map((more) => outcome(application, rules, more))).toEqual(["ends", "TOO_MANY_STEPS"]);
 });
 
-it("Rules 5 to 8 allow the depth of calls of 0.3.0", () => {
+it("Rules 5 to 9 allow the depth of calls of 0.3.0", () => {
   const application = load(dir, 'return input > 1 ? it(input - 1) : "ends"');
   for (const rules of RULES)
     expect([500, 501].map((depth) => outcome(application, rules, depth))).toEqual(["ends", "TOO_DEEP"]);
