@@ -32,7 +32,8 @@ const TRANSACTION_CODES = {
   IDEMPOTENCY_KEY_CONFLICT:
     "An earlier transaction has used this idempotency key with another input. Choose a new key.",
   INVALID_KEY: "The application has used an invalid key for a collection.",
-  NOT_JSON: "A result or an event has a value that JSON cannot represent.",
+  NOT_JSON:
+    "A result or an event has a value that JSON cannot represent, or the schema of waiting work gives an object of a class without `toJSON`.",
   RECEIPT_TOO_LARGE: "The result and the events together exceed 64 KiB.",
   ASYNCHRONOUS: "The operation or query has returned a promise.",
   NOT_DETERMINISTIC: "The application has used something that differs among nodes, such as a random number.",
@@ -64,6 +65,8 @@ const ACCOUNT_CODES = {
   LAST_ORGANISATION: "The only organisation cannot be removed.",
   NO_REQUEST: "No request has this id. Under `accounts/v1` it may also be done or withdrawn.",
   REQUEST_ENDED: "The request was executed, declined or withdrawn, has expired, or is void. The message says which.",
+  REQUEST_EXISTS:
+    "A request with the same input waits, and the call adds no approval to it. Put your order's number into the input.",
   REQUEST_VOID:
     "Under `accounts/v1`: the request has expired, or its proposer's key or role, or the application, has changed.",
   NOT_A_PARTY: "The policy of the operation does not name this account for this step.",

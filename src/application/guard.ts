@@ -22,7 +22,8 @@ export interface OperationContext extends Omit<
   /** Whether this transaction is a scheduled call, which the chain runs itself. A scheduled call is not signed. */
   readonly isScheduled: boolean;
   /**
-   * Schedules an operation to run at a time, or later if too many calls are due.
+   * Schedules an operation to run at a time, or later if too many calls are due. The call fails if later code gives its
+   * input another value, such as a new default.
    * @param key identifies the call, such as `close/${id}`. It replaces a waiting or failed call with the same key
    * @param at milliseconds since the epoch. A time that has passed means the next block
    * @param options `steps` is the call's step limit, a million by default. A `deadline` runs before every transaction

@@ -88,28 +88,6 @@ export function dropUnknownFields(schema: Schema, input: unknown, output: unknow
 }
 
 /**
- * Lists the paths of the fields that a schema accepts with any value. It takes a validation for each, and tries a path only
- * in the first element of a list that has it.
- */
-export function listUncheckedFields(schema: Schema, json: string): string[] {
-  const [tried, unchecked] = [new Set<string>(), [] as string[]];
-  const visit = (value: unknown, steps: readonly string[], path: string): void => {
-    if (!isObject(value)) return;
-    for (const name of Object.keys(value)) {
-      const own = Array.isArray(value) ? path : `${path}${name}.`;
-      if (own !== path && !tried.has(own) && tried.add(own).size <= TRIALS_MAX) {
-        const input = JSON.parse(json) as Fields;
-        steps.reduce((holder, step) => holder[step] as Fields, input)[name] = PROBE_VALUE;
-        if ("value" in validate(schema, input)) unchecked.push(own.slice(0, -1));
-      }
-      visit(value[name], [...steps, name], own);
-    }
-  };
-  visit(JSON.parse(json), [], "");
-  return unchecked;
-}
-
-/**
  * Assigns a value to all the fields. Trailing undefined array elements are removed, because JSON would write them as
  * null.
  */
@@ -128,21 +106,14 @@ function internText(text: string, numbers: Map<string, number>): number {
   return numbers.get(text) as number;
 }
 
-/**
- * Serializes a schema's output for comparison; undefined if the output is circular.
- * @param seen allows a circular output, by giving each object a number that stands for its repetitions
- */
-export function stringifyOutput(output: unknown, seen?: Map<object, number>): string | undefined {
+/** Serializes a schema's output for comparison; undefined if the output is circular. */
+export function stringifyOutput(output: unknown): string | undefined {
   const replace = (_: string, value: unknown): unknown => {
     if (typeof value === "bigint" || typeof value === "symbol") return value.toString();
     return value instanceof Map || value instanceof Set ? [...(value as Iterable<unknown>)] : value;
   };
-  const replaceOnce = (name: string, value: unknown): unknown => {
-    if (!seen || !isObject(value)) return replace(name, value);
-    return seen.has(value) ? `@${seen.get(value)}` : (seen.set(value, seen.size), replace(name, value));
-  };
   try {
-    return JSON.stringify([output], seen ? replaceOnce : replace);
+    return JSON.stringify([output], replace);
   } catch {
     return undefined;
   }

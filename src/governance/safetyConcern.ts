@@ -25,7 +25,8 @@ export type Concern =
   | { readonly code: "NOT_TRIED"; readonly node: string; readonly why: string }
   | { readonly code: "TRIAL_FAILED"; readonly trials: readonly NodeTrialResult[] }
   | { readonly code: "MIGRATION_BLOCKS"; readonly node: string; readonly stepMs: number }
-  | { readonly code: "CALLS_REFUSED"; readonly calls: CheckedCalls; readonly trials: readonly NodeTrialResult[] }
+  /** The code would end waiting requests, calls or jobs, or run them with another input. */
+  | { readonly code: "WAITING_WORK_AFFECTED"; readonly trials: readonly NodeTrialResult[] }
   | { readonly code: "RETRIES_REFUSED"; readonly calls: CheckedCalls }
   | { readonly code: "TRIED"; readonly trials: readonly NodeTrialResult[] }
   | { readonly code: "NO_QUORUM"; readonly faults: readonly string[] }
@@ -54,7 +55,7 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   NOT_TRIED: "notice",
   TRIAL_FAILED: "unsafe",
   MIGRATION_BLOCKS: "notice",
-  CALLS_REFUSED: "unsafe",
+  WAITING_WORK_AFFECTED: "unsafe",
   RETRIES_REFUSED: "notice",
   TRIED: "notice",
   NO_QUORUM: "unsafe",

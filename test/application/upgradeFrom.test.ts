@@ -80,11 +80,11 @@ test("keepRequests holds for the upgrades that have it", () => {
   const paying = () =>
     shop()
       .use(accounts({ inbox: true, organisations }))
-      .operation("pay", z.object({}), approvedBy({ count: 2 }), () => "paid");
+      .operation("pay", z.object({ id: z.int() }), approvedBy({ count: 2 }), () => "paid");
   let version = paying();
   let chain = testChain(version, trusted);
   for (const keeps of [true, false, true]) {
-    const { request } = chain.as("ann").pay({}).result;
+    const { request } = chain.as("ann").pay({ id: version.version }).result;
     version = paying().upgradeFrom(version, {});
     chain = chain.upgrade(keeps ? version.use(keepRequests()) : version);
     expect(chain.query.requestStatus({ request }).status).toBe(keeps ? "waiting" : "expired");

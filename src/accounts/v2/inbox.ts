@@ -80,7 +80,7 @@ export const findRequestBlockerInQuery: FindObstacle = (id, request, state, now)
   findRequestBlocker(id, request, currentCall.operations?.get(request.operation), state, now);
 
 export function addInbox(application: DefinedApplication<AccountParts, {}, {}>): void {
-  application.parts(INBOX_PARTS).failures("ONLY_DRY_RUN");
+  application.parts(INBOX_PARTS).failures("ONLY_DRY_RUN", "REQUEST_EXISTS");
   application.job("$voidRequests", object({ name: text(/^[a-z0-9/-]+$/, "an account or an organisation") }), {
     over: ({ name }, { operationRequests }) => operationRequests.by(name.includes("/") ? "requester" : "party"),
     range: ({ name }) => ({ prefix: [name] as const }),

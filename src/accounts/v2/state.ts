@@ -169,7 +169,7 @@ export interface OpenRequest extends Requested, Terms {
 
 interface RequestInput {
   readonly input: unknown;
-  /** Says how the operation's schema has read the input. Only isolated code stores it. */
+  /** Has a hash of the output that the operation's schema gave for the input. Requests of earlier code can lack it. */
   readonly fingerprint?: string;
 }
 

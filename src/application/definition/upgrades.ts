@@ -7,6 +7,7 @@ import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VERSION_KEY } from "../indexes.ts";
 import type { Parts } from "../parts.ts";
 import { validate } from "../schema.ts";
+import { adaptLibraryToRules } from "../storedInputs.ts";
 import { Migrator } from "../upgrading/migrator.ts";
 import { MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { migrateInOneStep, runMigrationSteps, type MigrationSteps, type Upgrade } from "../upgrading/upgrade.ts";
@@ -115,6 +116,7 @@ function describeUpgrade(definition: VersionDefinition, initialState?: unknown):
       return states.createState(...given);
     },
     setUp: (access, rules, place) => {
+      adaptLibraryToRules(rules);
       const recorder = new HistoryRecorder(place && { ...place, version });
       const createState = () => states.createState(access, rules, () => recorder);
       states.scope =

@@ -29,7 +29,7 @@ export interface JobName {
 
 export interface JobRecord extends JobName {
   readonly input: unknown;
-  /** Says how the schema has read the input (`../storedInputs.ts`). Only isolated code stores it. */
+  /** Says how the schema has read the input (`../storedInputs.ts`). */
   readonly fingerprint?: string;
   readonly startedAt: number;
   readonly height: number;

@@ -4,7 +4,12 @@ import { ENGINE_RULES, ISOLATION_RULES, SANDBOX_RULES, TERMS_RULES } from "../..
 import type { Concern } from "../../governance/safetyConcern.ts";
 import { computeEngineFaultTolerance, describeFaultTolerance } from "../../governance/faultTolerance.ts";
 import { formatNameOrKey, toPrintable, shortenId } from "../../system/displayText.ts";
-import { describeRejectedCalls, describeUpgradeTrials, listTrialWarnings } from "./formatUpgradeTrials.ts";
+import {
+  describeAffectedWork,
+  describeRejectedCalls,
+  describeUpgradeTrials,
+  listTrialWarnings,
+} from "./formatUpgradeTrials.ts";
 
 export interface ConcernMessages {
   /** The error message if the check rejects the proposal. */
@@ -128,11 +133,13 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       const why = `one step of the migration takes ${concern.stepMs} ms, and blocks its node meanwhile`;
       return buildWarning(`${concern.node}: ${why}; this can cause an election`);
     }
-    case "CALLS_REFUSED": {
-      const fault = describeRejectedCalls(describeCodeUnderTrial(proposal), "waiting", concern.calls);
-      const remedy = "Keep their operations and jobs and accept their inputs, for instance by defaults for new fields,";
+    case "WAITING_WORK_AFFECTED": {
+      const faults = describeAffectedWork(describeCodeUnderTrial(proposal), concern.trials);
+      const remedy =
+        "Keep their operations and jobs, and let the schemas give the same values as before: make a new field optional " +
+        "without a default, and keep an old shape in a union. Otherwise wait until this work has run,";
       return {
-        ...buildUnsafeChangeMessages([fault], remedy),
+        ...buildUnsafeChangeMessages(faults, remedy),
         refusedJson: { status: "trial failed", trials: concern.trials },
       };
     }

@@ -1,6 +1,7 @@
 /**
  * Lets source files stand in for a packed file, as in a replay for debugging. In the blocks of that file, they must store the
- * same fingerprints of inputs: with that file's number, or none if release 0.7.0 or an earlier one has packed it.
+ * same fingerprints of inputs: with that file's number, or none if release 0.7.0 or an earlier one has packed it. They cannot
+ * store those of release 0.8.0.
  */
 import { readCodeNumber } from "./codeNumber.ts";
 import type { IsolatedCode } from "./loadMachine.ts";

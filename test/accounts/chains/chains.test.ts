@@ -51,8 +51,8 @@ class CommonChain {
     const [isolated, trusted] = applications.map((each, index) => {
       const state = newState();
       for (const { key, value } of this.states[index]!.range("", undefined, 1_000)) state.put(key, value);
-      // Only isolated code stores the fingerprints of inputs, unless the library is told to stand in for it.
-      library.isIsolated = true;
+      // Trusted code stores other fingerprints of inputs, unless the library is told to stand in for isolated code.
+      library.isIsolated = library.protectsWaitingWork = true;
       try {
         const receipt = each.execute(encodePayload(operation), state, {
           ...BLOCK,

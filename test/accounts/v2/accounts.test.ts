@@ -5,6 +5,7 @@ import * as v1 from "../../../src/accounts/v1/index.ts";
 import { accounts, type AccountsOptions, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
+import { underRules8 } from "../../application/earlierRules.ts";
 
 const founding = (title: string, ...admins: string[]) => ({
   title,
@@ -74,7 +75,7 @@ describe("identity", () => {
     );
     fixed.state.operationRequests.set(request, chain.state.operationRequests.get(request)!);
     fixed.state.requestInputs.set(request, { input: {} });
-    expect(() => fixed.as("sam").approve({ request })).toThrow(failure("PARTIES_CHANGED"));
+    expect(fixed.as("sam").approve({ request }).result).toEqual({ status: "void", request, reason: "PARTIES_CHANGED" });
   });
 
   it("A nested call counts the approvals of its caller, and fails instead of waiting for more", () => {
@@ -249,7 +250,7 @@ describe("requests", () => {
     const { chain, as, approve } = begin();
     as("ann").transfer({ to: "south", note: "costly" });
     expect(JSON.stringify([...chain.state.operationRequests.values()])).not.toContain("costly");
-    expect([...chain.state.requestInputs.values()]).toEqual([{ input: { to: "south", note: "costly" } }]);
+    expect([...chain.state.requestInputs.values()]).toMatchObject([{ input: { to: "south", note: "costly" } }]);
     approve(as("bob").removeAccount({ account: "north/ann" }), "cat");
     expect(chain.state.requestInputs.count()).toBe(0);
   });
@@ -424,23 +425,32 @@ describe("the upgrade from version 1", () => {
   });
 });
 
-// Version 2 executes the blocks of users' chains. If this figure changes after its release, make a version 3 instead.
-it("Version 2 of accounts gives the same results, events and entries in every release", () => {
-  const { as } = begin({ outsideWitness: true });
-  const all: unknown[] = [as("ann").addAccount({ name: "eve", roles: ["clerk"], key: keyOf("eve") })];
-  const ask = <T extends { result: { request: string } }>(done: T) => (
-    all.push(done),
-    { request: done.result.request }
-  );
-  all.push(as("sam").approve(ask(as("eve").transfer({ to: "south" }))));
-  all.push(as("sam").decline(ask(as("eve").transfer({ to: "south" }))));
-  all.push(as("eve").withdrawApproval(ask(as("eve").transfer({ to: "west" }))));
-  all.push(as("eve").transfer({ to: "west" }), as("ann").setRoles({ account: "north/eve", roles: [] }));
-  all.push(as("eve").addKey({ key: keyOf("phone") }), as("phone").removeKey({ key: keyOf("eve") }));
-  all.push(as("wes").approve(ask(as("ann").replaceKeys({ account: "north/bob", key: keyOf("new") }))));
-  all.push(as("cat").approve(ask(as("ann").setEncryptionKey({ encryptionKey: `age1${"q".repeat(58)}` }))));
-  all.push(as("sam").approve(ask(as("ann").removeOrganisation({ name: "west" }))));
-  all.push(as("sam").approve(ask(as("ann").addOrganisation({ name: "east", ...founding("East", "x", "y") }))));
-  all.push(as("ann").removeAccount({ account: "north/eve" }));
-  expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe("eb2c9686ad36b4e3");
-});
+// Version 2 executes the blocks of users' chains. If a figure changes after its release, make a version 3 instead.
+it.each([
+  [8, "eb2c9686ad36b4e3"],
+  [9, "b2969cf9de8c4acf"],
+])(
+  "Under rules %i, version 2 of accounts gives the same results, events and entries in every release",
+  (rules, figure) => {
+    const code = lots({ outsideWitness: true });
+    const chain = testChain(rules === 8 ? underRules8(code) : code, { initialState: { organisations }, trusted: true });
+    chain.state.owners.set("lot", "north");
+    const as = (author: string) => chain.as(author);
+    const all: unknown[] = [as("ann").addAccount({ name: "eve", roles: ["clerk"], key: keyOf("eve") })];
+    const ask = <T extends { result: { request: string } }>(done: T) => (
+      all.push(done),
+      { request: done.result.request }
+    );
+    all.push(as("sam").approve(ask(as("eve").transfer({ to: "south" }))));
+    all.push(as("sam").decline(ask(as("eve").transfer({ to: "south" }))));
+    all.push(as("eve").withdrawApproval(ask(as("eve").transfer({ to: "west" }))));
+    all.push(as("eve").transfer({ to: "west" }), as("ann").setRoles({ account: "north/eve", roles: [] }));
+    all.push(as("eve").addKey({ key: keyOf("phone") }), as("phone").removeKey({ key: keyOf("eve") }));
+    all.push(as("wes").approve(ask(as("ann").replaceKeys({ account: "north/bob", key: keyOf("new") }))));
+    all.push(as("cat").approve(ask(as("ann").setEncryptionKey({ encryptionKey: `age1${"q".repeat(58)}` }))));
+    all.push(as("sam").approve(ask(as("ann").removeOrganisation({ name: "west" }))));
+    all.push(as("sam").approve(ask(as("ann").addOrganisation({ name: "east", ...founding("East", "x", "y") }))));
+    all.push(as("ann").removeAccount({ account: "north/eve" }));
+    expect(sha256(JSON.stringify(all)).slice(0, 16)).toBe(figure);
+  },
+);

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { accounts, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { collection, fail } from "../../../src/application/index.ts";
-import { requestStepsOf, readWaitingRequests } from "../../../src/application/approvalRequestSteps.ts";
+import { requestStepsOf } from "../../../src/application/approvalRequestSteps.ts";
 import { newEncryptionKey, seal, unseal } from "../../../src/client/sealed/index.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { defineOffice } from "./office.ts";
@@ -147,9 +147,7 @@ test("Beside another operation, a failed approval fails the transaction", () => 
 test("Equal calls of one organisation meet in one request, in which each account counts once", () => {
   const chain = begin();
   const { request } = chain.as("ann").accept({ id: "a", count: 2 }).result;
-  expect(readWaitingRequests(chain.as("ann").accept({ id: "a", count: 2 })).waiting).toMatchObject([
-    { request, missing: 1 },
-  ]);
+  expect(() => chain.as("ann").accept({ id: "a", count: 2 })).toThrow(failure("REQUEST_EXISTS"));
   expect(chain.as("bob").accept({ id: "a", note: "other" }).result.status).toBe("waiting");
   expect(chain.as("bob").accept({ count: 2, id: "a" }).result).toMatchObject({
     request,
@@ -158,10 +156,7 @@ test("Equal calls of one organisation meet in one request, in which each account
   });
   const vote = (name: string) => chain.as(name).vote({ id: "v" }).result.request;
   const first = vote("ann");
-  expect(chain.as("bob").vote({ id: "v" })).toMatchObject({
-    result: { request: first },
-    events: [{ approvalGiven: { account: "", missing: 1 } }],
-  });
+  expect(() => vote("bob")).toThrow(failure("REQUEST_EXISTS"));
   expect(vote("south1")).not.toBe(first);
   chain.time += WEEK_MS;
   expect(vote("bob")).not.toBe(first);

@@ -75,14 +75,14 @@ test("A login signs until it expires, and its request can be approved afterwards
 test.each(["carl", "north2"])("The logins of an organisation give a request of %s one approval", (requester) => {
   const { chain, ask, show, logIn } = begin();
   const request = ask(requester, { count: 3 });
-  ask("carl", { count: 3 });
+  if (requester !== "carl") ask("carl", { count: 3 });
   const before = show(request);
   chain.time += 2 * HOUR_MS;
   logIn("dora");
   expect(() => chain.as("dora").approve({ request })).toThrow("a login of north has approved already");
   expect(chain.as("dora").approveEach({ requests: [request] }).result).toMatchObject([{ status: "failed" }]);
   expectFailure(() => chain.as("dora").nest({ name: "approve", input: { request } }), "ALREADY_APPROVED");
-  expect(ask("dora", { count: 3 })).toBe(request);
+  expectFailure(() => ask("dora", { count: 3 }), "REQUEST_EXISTS");
   chain.as("dora").defer({ name: "approve", input: { request } });
   chain.time += 1;
   expect(chain.failed).toMatchObject([{ code: "NOT_SIGNED" }]);

@@ -5,11 +5,16 @@ import * as v1 from "../../../src/accounts/v1/index.ts";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { application, collection, onlyScheduled, repeating } from "../../../src/application/index.ts";
 import { INPUT_QUERY, library } from "../../../src/application/storedInputs.ts";
-import { describeUpgradeTrials, listTrialWarnings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
+import {
+  describeAffectedWork,
+  describeUpgradeTrials,
+  listTrialWarnings,
+} from "../../../src/cli/producers/formatUpgradeTrials.ts";
 import { listTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
 import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
 import { describeRequestNow, requireExpectedRequest } from "../../../src/gateway/requests.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
+import { underRules8 } from "../../application/earlierRules.ts";
 import { foundState, tryCode } from "./trialFixture.ts";
 
 const HOUR = 3_600_000;
@@ -44,8 +49,7 @@ function defineDesk(given: z.ZodType, inbox = true, guard: object = approvedBy({
 }
 
 /** Leaves a request, a call, a repeating call that has run once, and a job waiting. */
-function begin(schema: z.ZodType = FIRST, input: object = INPUT, inbox = true) {
-  const first = defineDesk(schema, inbox);
+function begin(schema: z.ZodType = FIRST, input: object = INPUT, inbox = true, first = defineDesk(schema, inbox)) {
   const chain = testChain(first, { trusted: true });
   const { request } = chain.as("ann").settle(input as never).result;
   chain.as("ann").plan(input);
@@ -81,6 +85,26 @@ const CONVERTING = FIRST.extend({ id: z.string().toUpperCase(), amount: z.coerce
 const FEES = withDefault(400).extend({ fee: z.int().default(1) });
 const MUTATING = z.preprocess((input: typeof INPUT) => Object.assign(input, { id: input.id.toUpperCase() }), FIRST);
 
+const withSum = (convert: (cents: number) => unknown) =>
+  FIRST.transform((input) => ({ ...input, sum: convert(input.amount) }));
+const UNION = z.union([FIRST.strict(), RENAMED.strict()]);
+
+class HiddenMoney {
+  readonly #cents: number;
+  constructor(cents: number) {
+    this.#cents = cents;
+  }
+  get cents(): number {
+    return this.#cents;
+  }
+}
+
+class Money extends HiddenMoney {
+  toJSON(): number {
+    return this.cents;
+  }
+}
+
 /** Each row has the schemas before and after, the input, and a part of the trial's text. */
 const MISTAKES: readonly [string, z.ZodType, z.ZodType, object, string][] = [
   ["renames a field", FIRST, RENAMED, INPUT, "holdback: 400 vanishes"],
@@ -97,14 +121,6 @@ const MISTAKES: readonly [string, z.ZodType, z.ZodType, object, string][] = [
     "fee: 1 is new",
   ],
   ["renames a field whose default applies", withDefault(400), RENAMED, UNSENT, "holdback: 400 vanishes"],
-  [
-    "renames a field of a loose object",
-    OPTIONAL.loose(),
-    withNote(FIRST.omit({ holdback: true })).loose(),
-    INPUT,
-    '"holdback"',
-  ],
-  ["renames a field and makes its object loose", FIRST, FIRST.omit({ holdback: true }).loose(), INPUT, '"holdback"'],
   ["renames a field and reads a surplus one", FIRST, RENAMED.extend({ memo: z.string() }), SURPLUS, "holdback: 400"],
   ["reads a surplus field", FIRST, FIRST.extend({ memo: z.string().optional() }), SURPLUS, 'memo: "m" is new'],
   ["converts a value differently", inCents(100), inCents(10), INPUT, "becomes 10000"],
@@ -131,6 +147,32 @@ const MISTAKES: readonly [string, z.ZodType, z.ZodType, object, string][] = [
     LONG,
     "lines.99: ",
   ],
+  ["adds a field with a default", withDefault(400), FEES, UNSENT, "fee: 1 is new"],
+  [
+    "reorders the fields",
+    FEES,
+    z.object(Object.fromEntries(Object.entries(FEES.shape).reverse())),
+    UNSENT,
+    "another order",
+  ],
+  [
+    "computes an object of a class differently",
+    withSum((cents) => new Money(cents)),
+    withSum((cents) => new Money(100 * cents)),
+    INPUT,
+    "sum: 1000 becomes 100000",
+  ],
+  ["turns a text into a bigint", withSum(String), withSum(BigInt), INPUT, "other types"],
+  ["turns a list into a set", withSum((cents) => [cents]), withSum((cents) => new Set([cents])), INPUT, "other types"],
+  [
+    "changes a map",
+    withSum((cents) => new Map([[1, cents]])),
+    withSum((cents) => new Map([[2, cents]])),
+    INPUT,
+    "1 becomes 2",
+  ],
+  ["changes bytes", withSum(() => Uint8Array.of(1)), withSum(() => Uint8Array.of(2)), INPUT, "1 becomes 2"],
+  ["turns null into NaN", withSum(() => null), withSum(() => NaN), INPUT, "other types"],
 ];
 
 const HARMLESS: readonly [string, z.ZodType, z.ZodType, object][] = [
@@ -138,31 +180,20 @@ const HARMLESS: readonly [string, z.ZodType, z.ZodType, object][] = [
   ["adds an optional field beside a default", withDefault(400), withNote(withDefault(400)), UNSENT],
   ["adds an optional field to a loose object", FIRST.loose(), withNote(FIRST).loose(), SURPLUS],
   ["adds an optional field to a schema that converts", CONVERTING, withNote(CONVERTING), { ...INPUT, amount: "1000" }],
-  ["adds a field with a default", withDefault(400), withDefault(400).extend({ fee: z.int().default(1) }), UNSENT],
-  [
-    "adds a default to a long list",
-    LISTED,
-    FIRST.extend({ lines: z.array(LINE.extend({ tax: z.int().default(7) })) }),
-    LONG,
-  ],
-  [
-    "adds a default to the values of a record",
-    withShares(LINE.extend({ note: z.string().optional() })),
-    withShares(LINE.extend({ note: z.string().optional(), notes: z.int().default(7) })),
-    SHARED,
-  ],
+  ["keeps the old shape in a union", FIRST, UNION, INPUT],
+  ["keeps an object of a class", withSum((cents) => new Money(cents)), withSum((cents) => new Money(cents)), INPUT],
   ["changes a default that does not apply", withDefault(0), withDefault(1), INPUT],
   ["removes an optional field that nobody has sent", withNote(FIRST), FIRST, INPUT],
-  ["reorders the fields", FEES, z.object(Object.fromEntries(Object.entries(FEES.shape).reverse())), UNSENT],
   ["keeps ignoring a surplus field", FIRST, FIRST, SURPLUS],
   ["keeps a schema that changes its argument", MUTATING, MUTATING, INPUT],
 ];
 
-/** Runs a function with the library of an earlier file, which is also that of trusted code. */
+/** Runs a function with a library that stores no fingerprints, like that of release 0.7.0. */
 function asEarlierCode<T>(run: () => T): T {
-  library.isIsolated = false;
+  const present = { ...library };
+  Object.assign(library, { isIsolated: true, protectsWaitingWork: false });
   const result = run();
-  library.isIsolated = true;
+  Object.assign(library, present);
   return result;
 }
 
@@ -181,8 +212,10 @@ const hide = ({ "~standard": { validate } }: z.ZodType) =>
 const isRefused = (trial: ReturnType<typeof tryCode>) =>
   [...listTrialConcerns([{ node: "a", trial }], false)].some((each) => forbidsSigning(each, false));
 
-describe("In isolated code", () => {
-  beforeEach(() => void (library.isIsolated = true));
+const listFaults = (trial: ReturnType<typeof tryCode>) => describeAffectedWork("it", [{ node: "a", trial }]);
+
+describe.each(["isolated", "trusted"])("In %s code", (trust) => {
+  beforeEach(() => void (library.isIsolated = library.protectsWaitingWork = trust === "isolated"));
   afterEach(() => void (library.isIsolated = false));
 
   test("a schema that converts its argument in place converts the input of waiting work once", () => {
@@ -193,116 +226,165 @@ describe("In isolated code", () => {
     expect(finish(begun, defineDesk(schema))).toEqual(payAll(1_600));
   });
 
+  test("a schema that converts its argument in place gives every piece of a job the same input", () => {
+    const schema = z.preprocess((input: typeof INPUT) => Object.assign(input, { amount: 2 * input.amount }), FIRST);
+    const { chain } = begin(schema);
+    for (let key = 0; key < 3_000; key++) chain.state.once.set(`${key}`, 1);
+    chain.runPieces();
+    expect(chain.state.paid.get("job")).toBe(1_600);
+  });
+
+  test("a second call with the input of a waiting request fails, unless it adds an approval", () => {
+    const { chain, request } = begin();
+    const refusal = { code: "REQUEST_EXISTS", message: expect.stringContaining(request) };
+    expect(() => chain.as("ann").settle(INPUT)).toThrow(expect.objectContaining(refusal));
+    expect(chain.as("bob").settle(INPUT).result).toMatchObject({ request, status: "executed" });
+  });
+
   describe.each(["fix", "new version"])("A %s", (kind) => {
     const tryAndFinish = (before: z.ZodType, after: z.ZodType, input: object) => {
       const begun = begin(before, input);
       const next =
         kind === "fix" ? defineDesk(after) : defineDesk(after).upgradeFrom(begun.first, {}).use(keepRequests());
       const trial = tryCode(begun.first, next, begun.chain);
-      return { trial, warnings: listTrialWarnings("it", [{ node: "a", trial }]), outcome: finish(begun, next) };
+      return { trial, faults: listFaults(trial), outcome: finish(begun, next) };
     };
 
-    test.each(MISTAKES)(
-      "that %s ends all waiting work, and its trial warns of that",
-      (_, before, after, input, text) => {
-        const { trial, warnings, outcome } = tryAndFinish(before, after, input);
-        expect(outcome).toEqual({ status: "void", paid: {} });
-        expect(warnings).toEqual([
-          expect.stringContaining("cannot run 1 of the waiting requests"),
-          expect.stringContaining("3 of the waiting calls and jobs, so they would fail"),
-        ]);
-        for (const warning of warnings) expect(warning).toContain(text);
-        expect(isRefused(trial)).toBe(false);
-      },
-    );
+    test.each(MISTAKES)("that %s ends all waiting work, and its trial refuses it", (_, before, after, input, text) => {
+      const { trial, faults, outcome } = tryAndFinish(before, after, input);
+      expect(outcome).toEqual({ status: "void", paid: {} });
+      expect(faults).toEqual([
+        expect.stringContaining("cannot run 1 of the waiting requests"),
+        expect.stringContaining("3 of the waiting calls and jobs, so they would fail"),
+      ]);
+      for (const fault of faults) expect(fault).toContain(text);
+      expect(isRefused(trial)).toBe(true);
+    });
 
     test.each(HARMLESS)("that %s lets all waiting work run", (_, before, after, input) => {
-      const { warnings, outcome } = tryAndFinish(before, after, input);
-      expect({ warnings, outcome }).toEqual({ warnings: [], outcome: payAll(600) });
+      const { trial, faults, outcome } = tryAndFinish(before, after, input);
+      expect([faults, isRefused(trial), outcome]).toEqual([[], false, payAll(600)]);
     });
   });
 
-  describe.each([
-    ["trusted code", (code: ReturnType<typeof defineDesk>) => code, true],
-    ["a file of release 0.7.0", withoutQuery, false],
-  ])("After %s, the trial", (_, adapt, knowsJobs) => {
-    const tryAfter = (before: z.ZodType, after: z.ZodType, input: object) => {
+  describe("For work without fingerprints, the trial", () => {
+    const tryAfter = (
+      before: z.ZodType,
+      after: z.ZodType,
+      input: object,
+      adapt = (code: ReturnType<typeof defineDesk>) => code,
+    ) => {
       const { first, chain } = asEarlierCode(() => begin(before, input));
       return tryCode(adapt(first), defineDesk(after), chain);
     };
 
-    test.each(MISTAKES)("names the work of a fix that %s", (title, before, after, input) => {
-      // Nothing shows that a job of such a file has ignored a field, or filled in one that is gone.
-      const count = knowsJobs || !["reads a surplus field", "removes a default"].includes(title) ? 3 : 2;
+    test.each(MISTAKES)("refuses a fix that %s", (_, before, after, input, text) => {
       const trial = tryAfter(before, after, input);
-      expect(trial).toMatchObject({ requestInputs: { changed: { count: 1 } }, waitingCalls: { changed: { count } } });
-      expect(isRefused(trial)).toBe(false);
+      expect(trial).toMatchObject({
+        requestInputs: { changed: { count: 1 } },
+        waitingCalls: { changed: { count: 3 } },
+      });
+      expect([listFaults(trial).join(), isRefused(trial)]).toEqual([expect.stringContaining(text), true]);
     });
 
-    test("names no request or call for an added optional field", () => {
-      const trial = tryAfter(withDefault(400), withNote(withDefault(400)), { ...UNSENT, memo: "m" });
-      expect(trial.requestInputs?.changed.count).toBe(0);
-      expect(trial.waitingCalls?.changed?.examples).toEqual(
-        knowsJobs ? undefined : [expect.stringMatching(/^cairn.job/)],
-      );
+    test.each(HARMLESS)("accepts a fix that %s", (_, before, after, input) => {
+      expect(isRefused(tryAfter(before, after, input))).toBe(false);
+    });
+
+    test.each(MISTAKES)("refuses a fix of a file of release 0.7.0 that %s", (_, before, after, input) => {
+      const trial = tryAfter(before, after, input, withoutQuery);
+      expect(trial.requestInputs?.changed.examples).toEqual([expect.stringContaining("may change")]);
+    });
+
+    test("accepts the same description after a file of release 0.7.0, if the inputs pass as they are", () => {
+      expect(isRefused(tryAfter(FIRST, FIRST, INPUT, withoutQuery))).toBe(false);
+    });
+
+    test("refuses an output that it cannot compare", () => {
+      const hidden = (factor: number) => withSum((cents) => new HiddenMoney(factor * cents));
+      expect(listFaults(tryAfter(hidden(1), hidden(100), INPUT)).join()).toContain("without the method toJSON");
     });
   });
 
-  test.each(MISTAKES)("The trial of a fix that %s names a request of accounts/v1", (_, before, after, input) => {
+  describe("A request of accounts/v1", () => {
     const define = (schema: z.ZodType) =>
       application("desk", { paid: collection<number>() })
         .use(v1.accounts({ organisations }))
         .operation("settle", schema, v1.approvedBy(2, "admin"), () => "paid");
-    const first = define(before);
-    const chain = testChain(first, { trusted: true });
-    chain.as("ann").settle(input);
-    expect(tryCode(first, define(after), chain).requestInputs).toMatchObject({ count: 1, changed: { count: 1 } });
-  });
-
-  test("The trial names a field that a loose object without a JSON Schema stops reading", () => {
-    const { first, chain } = begin(hide(OPTIONAL.loose()), SURPLUS);
-    const findChanged = (schema: z.ZodObject) =>
-      tryCode(first, defineDesk(hide(schema.loose())), chain).requestInputs?.changed.examples;
-    expect(findChanged(withNote(OPTIONAL))).toEqual([]);
-    expect(findChanged(OPTIONAL.omit({ holdback: true }))).toEqual([
-      expect.stringContaining('lacks the field "holdback"'),
-    ]);
-  });
-
-  test("The trial names a default for a field that a schema without a JSON Schema may have had", () => {
-    const { first, chain } = begin(hide(OPTIONAL), UNSENT);
-    const trial = tryCode(first, defineDesk(hide(withDefault(400))), chain);
-    expect(trial.requestInputs?.changed.examples).toEqual([expect.stringContaining("holdback: 400 is new")]);
-    expect([trial.waitingCalls?.changed?.count, isRefused(trial)]).toEqual([3, false]);
-  });
-
-  describe("If a field is younger than the waiting work, the trial of a second fix", () => {
-    const withFee = (fee: z.ZodType) => FIRST.extend({ fee });
-    const one = withFee(z.int().default(1));
-    const listWarnings = (inForce: z.ZodType, next: z.ZodType) => {
-      const first = defineDesk(inForce);
-      const trial = tryCode(first, defineDesk(next), begin().chain.upgrade(first, { finish: false }));
-      expect(isRefused(trial)).toBe(false);
-      return listTrialWarnings("it", [{ node: "a", trial }]);
+    const open = (before: z.ZodType, after: z.ZodType, input: object) => {
+      const [first, next] = [define(before), define(after)];
+      const chain = testChain(first, { trusted: true });
+      const { request } = chain.as("ann").settle(input).result;
+      return { trial: tryCode(first, next, chain), approve: () => chain.upgrade(next).as("bob").approve({ request }) };
     };
 
-    test.each([
-      ["another default", one, "fee: 1 becomes 300"],
-      ["a first default", withFee(z.int().optional()), "fee: 300 is new"],
-    ])("names %s", (_, inForce, text) => {
-      expect(listWarnings(inForce, withFee(z.int().default(300)))).toEqual([
-        expect.stringMatching(`would run 1 of the waiting requests[^]*${text}`),
-        expect.stringMatching(`would run 3 of the waiting calls and jobs[^]*${text}`),
-      ]);
+    test.each(MISTAKES)("makes the trial refuse a fix that %s", (_, before, after, input) => {
+      const { trial } = open(before, after, input);
+      expect([trial.requestInputs?.changed.count, isRefused(trial)]).toEqual([1, true]);
     });
 
-    test.each([
-      ["adds a further field", one, one.extend({ tax: z.int().default(7) })],
-      ["takes the field back", one, FIRST],
-      ["takes a renaming back", RENAMED, FIRST],
-    ])("names nothing if the fix %s", (_, inForce, next) => {
-      expect(listWarnings(inForce, next)).toEqual([]);
+    test.each(HARMLESS)("runs after a fix that %s", (_, before, after, input) => {
+      const { trial, approve } = open(before, after, input);
+      expect([isRefused(trial), approve().result.result]).toEqual([false, "paid"]);
     });
+  });
+
+  describe.each([
+    ["with", (schema: z.ZodType) => schema],
+    ["without", hide],
+  ])("The trial of a loose object %s a JSON Schema", (_, adapt) => {
+    const tryAfter = (before: z.ZodType, after: z.ZodType, input: object) => {
+      const { first, chain } = begin(adapt(before), input);
+      return tryCode(first, defineDesk(adapt(after)), chain);
+    };
+    const withLines = (line: z.ZodType) => FIRST.extend({ lines: z.array(line) });
+
+    test.each([
+      ["holdback", OPTIONAL.loose(), OPTIONAL.omit({ holdback: true }).loose(), SURPLUS],
+      ["holdback", FIRST, FIRST.omit({ holdback: true }).loose(), INPUT],
+      [
+        "lines.fee",
+        withLines(LINE),
+        withLines(LINE.omit({ fee: true }).loose()),
+        { ...INPUT, lines: [{ cents: 1, fee: 5 }] },
+      ],
+    ])("refuses code that passes the field %s on unread", (field, before, after, input) => {
+      const trial = tryAfter(before, after, input);
+      expect(trial.requestInputs?.changed.examples).toEqual([expect.stringContaining(`lacks the field "${field}"`)]);
+      expect([trial.waitingCalls?.changed?.count, isRefused(trial)]).toEqual([3, true]);
+    });
+
+    test("accepts a field that was unread before", () => {
+      expect(isRefused(tryAfter(OPTIONAL.loose(), withNote(OPTIONAL).loose(), SURPLUS))).toBe(false);
+    });
+  });
+
+  test.each([
+    ["takes the change back", FIRST, payAll(600)],
+    ["leaves the work ended", withNote(RENAMED), { status: "void", paid: {} }],
+  ])("After a forced change, the trial accepts a fix that %s", (_, schema, outcome) => {
+    const [begun, forced] = [begin(), defineDesk(RENAMED)];
+    const chain = begun.chain.upgrade(forced, { finish: false });
+    expect(isRefused(tryCode(forced, defineDesk(schema), chain))).toBe(false);
+    expect(finish({ ...begun, chain }, defineDesk(schema))).toEqual(outcome);
+  });
+
+  test.each([
+    ["an object with a private field", (cents: number) => new HiddenMoney(cents)],
+    ["a function", (cents: number) => () => cents],
+    ["a cycle", () => [[] as unknown[]].map((list) => (list.push(list, list), list))],
+  ])("No work is stored if its schema gives %s", (_, convert) => {
+    const ann = testChain(defineDesk(withSum(convert)), { trusted: true }).as("ann");
+    for (const name of ["settle", "plan", "start"] as const)
+      expect(() => ann[name](INPUT)).toThrow(expect.objectContaining({ code: "NOT_JSON" }));
+  });
+
+  test("A repeating call of earlier code goes on if its output cannot be compared", () => {
+    const { chain } = asEarlierCode(() => begin(withSum((cents) => new HiddenMoney(cents))));
+    chain.time += HOUR;
+    chain.state.paid.delete("repeated");
+    chain.time += HOUR;
+    expect(chain.state.paid.get("repeated")).toBe(600);
   });
 
   test("The trial of another file of release 0.7.0 names a job, because it cannot know what becomes of its input", () => {
@@ -310,7 +392,7 @@ describe("In isolated code", () => {
     const [inForce, next] = [withoutQuery(first), withoutQuery(defineDesk(RENAMED))];
     const trial = tryCode(inForce, next, chain);
     expect(trial.waitingCalls?.changed?.examples).toContainEqual(expect.stringMatching(/^cairn.job.*may change/));
-    expect(isRefused(trial)).toBe(false);
+    expect(isRefused(trial)).toBe(true);
     expect(tryCode(inForce, inForce, chain, { packed: "1".repeat(64) }).waitingCalls?.changed).toBeUndefined();
   });
 
@@ -330,25 +412,14 @@ describe("In isolated code", () => {
       expect(finish(begun, defineDesk(withNote(clamp(FIRST))))).toEqual(payAll(600));
     });
 
-    test.each([INPUT, UNSENT])("ends waiting work if it is new, for %o", (input) => {
+    test.each([INPUT, UNSENT])("is refused if it is new, for %o", (input) => {
       const begun = begin(FIRST.extend({ at: z.int() }), { ...input, at });
       // The job ends meanwhile.
       begun.chain.time += 2;
-      expect(finish(begun, defineDesk(clamp(FIRST)))).toEqual({ status: "void", paid: { job: expect.any(Number) } });
-    });
-  });
-
-  describe.each([
-    [
-      "a table",
-      (cents: number) => Object.fromEntries(Array.from({ length: 100 }, (_, at) => [at, { cents: at || cents }])),
-    ],
-    ["a cycle", (cents: number) => [[{ cents }] as unknown[]].map((list) => (list.push(list), list))],
-  ])("A schema that attaches %s", (_, make) => {
-    const attach = (cents: number) => FIRST.transform((input) => ({ ...input, prices: make(cents) }));
-    test("lets waiting work run only if that stays the same", () => {
-      expect(finish(begin(attach(1)), defineDesk(attach(1)))).toEqual(payAll(600));
-      expect(finish(begin(attach(1)), defineDesk(attach(2)))).toEqual({ status: "void", paid: {} });
+      expect(isRefused(tryCode(begun.first, defineDesk(clamp(FIRST)), begun.chain))).toBe(true);
+      // Trusted code compares every schema at the stored time.
+      const { status } = finish(begun, defineDesk(clamp(FIRST)));
+      expect(status).toBe(trust === "isolated" ? "void" : "waiting");
     });
   });
 
@@ -437,25 +508,32 @@ describe("In isolated code", () => {
     const strict = () => defineDesk(FIRST.extend({ reason: z.string() })).upgradeFrom(first, {});
     const describe = (next: typeof first) => {
       const trials = [{ node: "a", trial: tryCode(first, next, chain) }];
-      return [...describeUpgradeTrials("it", trials), ...listTrialWarnings("it", trials)].join("\n");
+      return [...describeUpgradeTrials("it", trials), ...describeAffectedWork("it", trials)].join("\n");
     };
     expect(describe(strict())).toContain("keepRequests");
     expect(describe(strict().use(keepRequests()))).toMatch(/^(?![^]*keepRequests)[^]*is refused: reason/);
   });
 
   test("A surplus field does not end the work that earlier code has stored", () => {
-    library.isIsolated = false;
-    const begun = begin(FIRST, { ...INPUT, memo: "never read" });
-    library.isIsolated = true;
+    const begun = asEarlierCode(() => begin(FIRST, { ...INPUT, memo: "never read" }));
     expect(finish(begun, defineDesk(FIRST))).toEqual(payAll(600));
   });
 });
 
-test("Trusted code keeps its results, and the trial names the work that it would run with another input", () => {
-  const begun = begin();
-  const report = tryCode(begun.first, defineDesk(RENAMED), begun.chain);
-  expect(report).toMatchObject({ requestInputs: { changed: { count: 1 } }, waitingCalls: { changed: { count: 3 } } });
-  expect(finish(begun, defineDesk(RENAMED))).toEqual(payAll(1_000));
+test("The trial refuses code that would revive ended work, because it cannot read the fingerprints", () => {
+  const forced = defineDesk(RENAMED);
+  const chain = begin().chain.upgrade(forced, { finish: false });
+  expect(listFaults(tryCode(forced, underRules8(defineDesk(RENAMED)), chain))).toEqual([
+    expect.stringMatching(/1 of the waiting requests[^]*the code in force would not run it/),
+    expect.stringContaining("3 of the waiting calls"),
+  ]);
+});
+
+test("Under rules 8, trusted code stores no fingerprints, and keeps its results", () => {
+  const begun = begin(FIRST, INPUT, true, underRules8(defineDesk(FIRST)));
+  expect(begun.chain.state.requestInputs.get(begun.request)).toEqual({ input: INPUT });
+  expect(begun.chain.as("ann").settle(INPUT).result).toMatchObject({ status: "waiting", request: begun.request });
+  expect(finish(begun, underRules8(defineDesk(RENAMED)))).toEqual(payAll(1_000));
 });
 
 describe("The trial of a migration", () => {

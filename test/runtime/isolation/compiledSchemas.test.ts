@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { compileSchema, tryPreview, tryValidate } from "../../../src/runtime/guest/compiledSchemas.ts";
+import { compileSchema, tryValidate } from "../../../src/runtime/guest/compiledSchemas.ts";
 import { type Schema, validate } from "../../../src/application/schema.ts";
 
 function compile(schema: Schema, library: object = z): Schema {
@@ -90,23 +90,6 @@ it(
     expect(accepted).toBeGreaterThan(3_000);
   },
 );
-
-it("A preview accepts only what the schema accepts, and gives the same output", { tags: ["release"] }, async () => {
-  const inputs = (await fc.sample(generated.json, { numRuns: 150 })).map((input) => JSON.stringify(input));
-  let accepted = 0;
-  for (const inner of await fc.sample(generated.schema, { numRuns: 500 })) {
-    const schema = inner.refine((value) => value !== 1).transform((value) => ({ value }));
-    compileSchema(schema, [z as never], { left: 1_000, isPreview: true });
-    for (const json of inputs) {
-      const read = tryPreview(schema, json);
-      if (read === undefined) continue;
-      accepted++;
-      expect(read, json).toStrictEqual(validate(schema, JSON.parse(json)));
-      expect(tryValidate(schema, JSON.parse(json))).toBeUndefined();
-    }
-  }
-  expect(accepted).toBeGreaterThan(1_500);
-});
 
 const toCents = (price: { amount: number }) => Object.assign(price, { amount: 100 * price.amount });
 const [hasA, hasB] = [z.strictObject({ a: z.int() }), z.strictObject({ b: z.int() })];

@@ -11,6 +11,7 @@ import {
 } from "../../../src/directory/findApplication.ts";
 import { getNewChainLimits } from "../../../src/directory/newGenesis.ts";
 import { application as defineApplication } from "../../../src/application/index.ts";
+import { hashOutput, NO_STAMP } from "../../../src/application/inputFingerprints.ts";
 import { diffFiles } from "../../../src/governance/packedDifference.ts";
 import { loadChainCode } from "../../../src/inspect/source/chainCode.ts";
 import { noteFirstFile, noteReplacedFile } from "../../../src/runtime/isolation/replacedFiles.ts";
@@ -24,23 +25,28 @@ import { BLOCK, newState, packSource } from "./guests.ts";
 
 const dir = scratchDirectory();
 const LINES = 200;
-/** The fingerprint that other code has given an input which its schema returns as it is. */
-const FINGERPRINT = " ".repeat(25);
+/** The fingerprint that release 0.8.0 gives an input which its schema returns as it is. */
+const FINGERPRINT_OF_0_8_0 = " ".repeat(25);
+/** The fingerprint that other code has given an output. */
+const toFingerprint = (output: unknown): string => `${hashOutput(output)}${NO_STAMP}`;
 
 test.each([
-  ["copies its input", "lines.map((line) => ({ ...line }))", 1_100],
-  ["fills in defaults", "lines.map((line) => ({ ...line, fee: 0 }))", 1_300],
-])("The check of a list takes few steps for each element if the schema %s", async (_, output, stepsMax) => {
+  ["copies its input", {}, 1_500],
+  ["fills in defaults", { fee: 0 }, 1_900],
+])("The check of a list takes few steps for each element if the schema %s", async (_, defaults, stepsMax) => {
+  const output = `lines.map((line) => ({ ...line, ...${JSON.stringify(defaults)} }))`;
   const source = `const schema = { "~standard": { version: 1, vendor: "none", validate: (lines) => ({ value: ${output} }) } };
 export default application("odd", {}).operation("pay", schema, () => {});`;
   const application = loadIsolatedApplication(await packSource(source));
-  const call = JSON.stringify({ pay: Array.from({ length: LINES }, (_, cents) => ({ to: `m${cents}`, cents })) });
+  const lines = Array.from({ length: LINES }, (_, cents) => ({ to: `m${cents}`, cents }));
+  const call = JSON.stringify({ pay: lines });
+  const fingerprint = toFingerprint(lines.map((line) => ({ ...line, ...defaults })));
   const countSteps = (payload: string): number => {
     const before = application.usedSteps?.() ?? 0;
     application.execute(utf8(payload), newState(), { ...BLOCK, version: 1, isScheduled: true });
     return (application.usedSteps?.() ?? 0) - before;
   };
-  expect((countSteps(call + FINGERPRINT) - countSteps(call)) / LINES).toBeLessThan(stepsMax);
+  expect((countSteps(call + fingerprint) - countSteps(call)) / LINES).toBeLessThan(stepsMax);
 });
 
 test("The check and the operation share one validation", async () => {
@@ -50,7 +56,7 @@ export default application("odd", {}).operation("pay", schema, () => count);`;
   const application = loadIsolatedApplication(await packSource(source));
   const run = (payload: string) =>
     application.execute(utf8(payload), newState(), { ...BLOCK, version: 1, isScheduled: true });
-  expect(run(`{"pay":[1]}${FINGERPRINT}`)).toEqual(run('{"pay":[1]}'));
+  expect(run(`{"pay":[1]}${toFingerprint([1])}`)).toEqual(run('{"pay":[1]}'));
 });
 
 /** Schedules a call of `pay` on a chain with a limit for payloads, and returns its payload. */
@@ -67,10 +73,10 @@ async function schedule(input: string, bytesMax = Infinity): Promise<string | un
   return stored;
 }
 
-test("A call gets a fingerprint at any length, unless only the call itself fits into the limit", async () => {
-  const call = `{"pay":"${"x".repeat(16_000)}"}`;
-  expect(await schedule('"x".repeat(16000)', call.length + FINGERPRINT.length)).toBe(call + FINGERPRINT);
-  expect(await schedule('"x".repeat(16000)', call.length)).toBe(call);
+test("A call that leaves no room for its fingerprint is refused", async () => {
+  const payload = `{"pay":"${"x".repeat(16_000)}"}${toFingerprint("x".repeat(16_000))}`;
+  expect(await schedule('"x".repeat(16000)', payload.length)).toBe(payload);
+  await expect(schedule('"x".repeat(16000)', payload.length - 1)).rejects.toThrow("too long");
 });
 
 test.each([
@@ -79,13 +85,14 @@ test.each([
   "{ a() {} }",
   "new (class {})()",
   "JSON.parse('['.repeat(100) + ']'.repeat(100))",
-])("The comparison refuses %s, which JSON cannot represent", async (input) => {
+])("No call is stored with %s, which JSON cannot represent", async (input) => {
   await expect(schedule(input)).rejects.toThrow("a scheduled call: the input of");
 });
 
 test("Undefined values and objects without a prototype count as their JSON", async () => {
   const input = "{ a: undefined, b: [undefined], c: Object.create(null), constructor: 1 }";
-  expect(await schedule(input)).toBe(`{"pay":{"b":[null],"c":{},"constructor":1}}${FINGERPRINT}`);
+  const pay = { b: [null], c: {}, constructor: 1 };
+  expect(await schedule(input)).toBe(JSON.stringify({ pay }) + toFingerprint(pay));
 });
 
 describe("Waiting work has the stamp of its code", () => {
@@ -128,23 +135,35 @@ export default application("odd", {}).operation("pay", schema, () => {}).operati
     expect(run(first, call, { version: 2 }).steps).toBeGreaterThan(run(first, call).steps + 100 * LINES);
   });
 
-  test.each([
-    ["a table", "({ ...input, table })"],
-    ["a table to each line", "input.map((line) => ({ ...line, table }))"],
-    ["itself", "Object.assign(copy, { self: copy, other: copy })"],
-  ])("The check fits into a call's steps if the schema attaches %s", async (_, output) => {
-    const source = `const table = Object.fromEntries(Array.from({ length: 300 }, (_, cents) => ["zone" + cents, { cents }]));
-const schema = { "~standard": { version: 1, vendor: "none", validate: (input, copy = { ...input }) => ({ value: ${output} }) } };
+  test.each(["1n", "new Map([[1, new Set([2])]])", "Uint8Array.of(1)", "new Date(1)"])(
+    "Another version runs a call whose schema gives %s, unless that value changes",
+    async (value) => {
+      const loadWith = async (output: string) =>
+        loadIsolatedApplication(
+          await packSource(`const schema = { "~standard": { version: 1, vendor: "none", validate: () => ({ value: [${output}] }) } };
 export default application("odd", {}).operation("pay", schema, () => {})
-  .operation("plan", any, (_, __, { schedule }) => schedule("key", 9, "pay", ${output.includes("map") ? "Array(50).fill({})" : "{}"}));`;
-    const application = loadIsolatedApplication(await packSource(source));
-    expect(run(application, plan(application), { version: 2 }).steps).toBeLessThan(500_000);
+  .operation("plan", any, (_, __, { schedule }) => schedule("key", 9, "pay", {}));`),
+        );
+      const [first, changed] = [await loadWith(value), await loadWith(value.replace("1", "3"))];
+      run(first, plan(first), { version: 2 });
+      expect(() => run(changed, plan(first))).toThrow("would change its input");
+    },
+  );
+
+  test("A repeating call of earlier code goes on as it is if it leaves no room for a fingerprint", async () => {
+    const [first, stored] = [await load(1), [] as string[]];
+    const call = plan(first, "again").trimEnd();
+    const schedule = (_: string, __: number, payload: string) =>
+      payload.length > call.length ? { code: "INVALID_SCHEDULE", message: "too long" } : void stored.push(payload);
+    run(first, call, { scheduler: { schedule } as never });
+    expect(stored).toEqual([call]);
   });
 
   test("A repeating call takes the stamp of the file that has checked it, and keeps its protection", async () => {
     const [first, fixed] = [await load(1), await load(1, "/* a fix */")];
     const call = plan(first, "again");
-    for (const waiting of [call, call.trimEnd()]) expect(run(fixed, waiting).stored).toBe(plan(fixed, "again"));
+    for (const waiting of [call, call.trimEnd(), call.trimEnd() + FINGERPRINT_OF_0_8_0])
+      expect(run(fixed, waiting).stored).toBe(plan(fixed, "again"));
     await expect(async () => run(await load(2), run(fixed, call).stored)).rejects.toThrow("would change its input");
   });
 
