@@ -35,8 +35,9 @@ test("Only two people of the debtor can accept an invoice", () => {
   const { chain, issue } = startChain("2026-03-02T12:00Z");
   const invoice = issue("north", "1", "south", 100);
   assert.throws(() => chain.as("north-ann").accept(invoice), { code: "OTHER_ORGANISATION" });
-  const statuses = ["ann", "ann", "bob"].map((person) => chain.as(`south-${person}`).accept(invoice).result.status);
-  assert.deepEqual(statuses, ["waiting", "waiting", "executed"]);
+  assert.equal(chain.as("south-ann").accept(invoice).result.status, "waiting");
+  assert.throws(() => chain.as("south-ann").accept(invoice), { code: "REQUEST_EXISTS" });
+  assert.equal(chain.as("south-bob").accept(invoice).result.status, "executed");
 });
 
 test("A disputed invoice leaves the approver's inbox", () => {
