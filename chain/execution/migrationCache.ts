@@ -6,6 +6,7 @@
  * finish, because each leader would restart it.
  */
 import type { Application, MigrationPlace } from "./application.ts";
+import { keepsOutcomes } from "../outcomes/recordStore.ts";
 import { BudgetedState, BudgetExceeded } from "./executionBudget.ts";
 import type { ChainLimits } from "../genesis.ts";
 import type { State } from "../state/state.ts";
@@ -73,7 +74,7 @@ export function* runMigration(
           executionOperations: MIGRATION_BUDGET_FACTOR * executionOperations,
           executionBytes: MIGRATION_BUDGET_FACTOR * executionBytes,
         };
-  const access = new BudgetedState(state, budget);
+  const access = new BudgetedState(state, budget, false, keepsOutcomes(application, rules));
   const steps = application.prepare?.(access, version, rules, place);
   for (let count = 1; steps !== undefined && steps.next().done !== true; count++) {
     if (count > budget.executionOperations) throw new BudgetExceeded(`more than ${count - 1} steps`);

@@ -64,11 +64,14 @@ const ACCOUNT_CODES = {
   NO_ORGANISATION: "The named organisation does not exist or was removed.",
   LAST_ORGANISATION: "The only organisation cannot be removed.",
   NO_REQUEST: "No request has this id. Under `accounts/v1` it may also be done or withdrawn.",
+  REQUEST_DECLINED: "The repeated call has opened or approved a request that was declined since.",
+  REQUEST_WITHDRAWN: "The repeated call has opened or approved a request that was withdrawn since.",
+  REQUEST_EXPIRED: "The repeated call has opened or approved a request that has expired since.",
   REQUEST_ENDED: "The request was executed, declined or withdrawn, has expired, or is void. The message says which.",
   REQUEST_EXISTS:
     "A request with the same input waits, and the call adds no approval to it. Put your order's number into the input.",
   REQUEST_VOID:
-    "Under `accounts/v1`: the request has expired, or its proposer's key or role, or the application, has changed.",
+    "The request of a repeated call has become void. Under `accounts/v1`: the request has expired, or its proposer's key or role, or the application, has changed.",
   NOT_A_PARTY: "The policy of the operation does not name this account for this step.",
   PARTIES_CHANGED:
     "The policy names other parties than the request. Send `approve` alone, which ends the request, and ask again.",
@@ -289,7 +292,7 @@ const CLIENT_CODES = {
   NOT_DONE:
     "An operation of an application was refused, failed or expired, and changed nothing. `nodeCode` is the application's own code.",
   ALREADY_DONE:
-    "Transaction `id` at `height` has made this call. No node gave its result, and approvals may be missing.",
+    "Transaction `id` at `height` has made this call before rules 9, and the nodes lack its block. Approvals may be missing.",
   REFUSED: "A node refused the request with `httpStatus` and its own code, `nodeCode`.",
   ANSWER_INVALID: "An answer is too large, or is not what a Cairn node sends.",
   BEHIND: "All nodes are below the required height.",

@@ -3,9 +3,8 @@
  * request, or make a stream skip elements. All functions throw ClientError INVALID_ARGUMENT.
  */
 import { fromBase64Url } from "../../base/base64url.ts";
-import { isValidKey, KEY_RULE } from "../application/idempotency/keyedCalls.ts";
+import { isValidKey, KEY_RULE } from "../../chain/outcomes/keyedCalls.ts";
 import { createArgumentError } from "./errors.ts";
-import { createOneTimeWarner } from "./warnings.ts";
 import { isHexId, isObject, isText } from "../../base/jsonGuards.ts";
 
 /** Validation rule for an option. `convert` runs before the check, and returns undefined to select the default. */
@@ -115,25 +114,32 @@ export function checkKeyedOptions<T extends object>(options: T, rules = CALL_RUL
   return checked;
 }
 
-const KEY_PLACES = "give it to submit, outcome or prepare of client.for(...), whose application has .idempotencyKeys()";
-const warnOfKey = createOneTimeWarner();
-
-/** Validates the options of a read or of a client, and warns of an idempotency key among them. */
+/** Validates the options of a read or of a client, among which an idempotency key would have no effect. */
 export function checkOptions<T extends object>(options: T, rules = CALL_RULES): T {
   const checked = checkKeyedOptions(options, rules);
-  if (hasKey(checked)) warnOfKey(`idempotencyKey has no effect here: ${KEY_PLACES}`);
+  if ((checked as { readonly idempotencyKey?: string }).idempotencyKey !== undefined) throw refuseOption(KEY_OPTION);
   return checked;
 }
 
-function hasKey(options: { readonly idempotencyKey?: string }): boolean {
-  return options.idempotencyKey !== undefined;
+const KEY_OPTION = "idempotencyKey";
+export const SUBMIT_OPTIONS = ["wait", "timeoutMs", "expiresInMs", "signal", "onRefusal"] as const;
+export const KEYED_OPTIONS = [...SUBMIT_OPTIONS, KEY_OPTION] as const;
+
+/** Validates the options of a call that writes. An unknown one is refused, because it may be meant to protect the call. */
+export function checkCallOptions<T extends object>(options: T, known: readonly string[]): T {
+  if (!isObject(options) && (options as unknown) !== null)
+    throwInvalidArgument("the options of a call", `an object, such as { ${KEY_OPTION}: "order 7" }. Nothing was sent`);
+  const checked = checkKeyedOptions(options);
+  for (const name in checked) if (checked[name] !== undefined && !known.includes(name)) throw refuseOption(name);
+  return checked;
 }
 
-/** Validates the options of a call that cannot have an idempotency key, which must not be ignored. */
-export function checkUnkeyedOptions<T extends object>(options: T): T {
-  const checked = checkKeyedOptions(options);
-  if (!hasKey(checked)) return checked;
-  throw createArgumentError(`idempotencyKey: ${KEY_PLACES}. Nothing was sent`);
+export function refuseOption(name: string): Error {
+  const why =
+    name === KEY_OPTION
+      ? "it has no effect here; give it to each call of submit, outcome or prepare of client.for(...)"
+      : `a call has no such option; it has ${KEYED_OPTIONS.join(", ")}`;
+  return createArgumentError(`${name}: ${why}. Nothing was sent`);
 }
 
 /**

@@ -11,7 +11,7 @@ import {
   describeRequestStep,
 } from "../application/approvalRequestSteps.ts";
 import { describeBytes } from "../application/displayJson.ts";
-import { IDEMPOTENCY_KEY, isValidKey } from "../application/idempotency/keyedCalls.ts";
+import { IDEMPOTENCY_KEY, isValidKey } from "../../chain/outcomes/keyedCalls.ts";
 import { isObject } from "../../base/jsonGuards.ts";
 import { isBytesJson } from "../client/stream/kvWatch.ts";
 import type { BytesJson } from "../kv/kvJson.ts";

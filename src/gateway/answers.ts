@@ -4,7 +4,7 @@ import { ClientError } from "../client/index.ts";
 export const STATUS = {
   done: 200,
   waiting: 202,
-  /** An earlier request has used the key with this input, and no node has its result. */
+  /** A request from before version 9 of the rules has used the key with this input, and the nodes lack its block. */
   resultPruned: 208,
   refused: 400,
   unauthorized: 401,

@@ -2,7 +2,7 @@
 import type { AddressInfo } from "node:net";
 import type { Server } from "node:tls";
 import { getGovernanceKey, parseClauses } from "../../chain/producers/clauses.ts";
-import { describeMissingSupport, IDEMPOTENCY_KEY } from "../application/idempotency/keyedCalls.ts";
+import { describeMissingSupport, IDEMPOTENCY_KEY } from "../../chain/outcomes/keyedCalls.ts";
 import { ClientError } from "../client/index.ts";
 import { findNearestName } from "../directory/nearestName.ts";
 import { parseHostPort } from "../directory/settings.ts";

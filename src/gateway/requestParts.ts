@@ -1,6 +1,6 @@
 /** Reads the body and the idempotency key of a caller's request, before anything is signed. */
 import { fromUtf8 } from "../../base/bytes.ts";
-import { isValidKey, KEY_RULE } from "../application/idempotency/keyedCalls.ts";
+import { isValidKey, KEY_RULE } from "../../chain/outcomes/keyedCalls.ts";
 import { findJsonLoss } from "../application/jsonLoss.ts";
 import { parseStrictJson } from "../application/parseJson.ts";
 import { Problem, STATUS } from "./answers.ts";

@@ -1,4 +1,5 @@
 /** The HTTP routes of a gateway. docs/guides/gateway.md describes them. */
+import type { Duplex } from "node:stream";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { isHexId, isObject } from "../../base/jsonGuards.ts";
 import { NODE_TRANSACTION_BYTES } from "../application/transactionSize.ts";
@@ -41,6 +42,7 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
     ...(certificate && { https: certificate }),
     bodyLimit: NODE_TRANSACTION_BYTES,
     requestTimeout: TIME_LIMIT_MS,
+    clientErrorHandler: answerUnreadRequest,
   } as object);
   app.server.maxConnections = CONNECTIONS_MAX;
   closeConnectionsOnStop(app);
@@ -144,12 +146,12 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
   serve("POST", "/requests/:name/approve", async ({ request, caller, name, deadline }) => {
     const key = readKey(request);
     const expected = readInput(request.body);
-    const warning = await requireExpectedRequest(chain, { caller, key, request: name, expected }, deadline);
+    await requireExpectedRequest(chain, { caller, key, request: name, expected }, deadline);
     const answer = await submit({ caller, operation: "approve", key, input: { request: name }, deadline });
     const { result } = answer.body;
     if (!isObject(result)) return answer;
     if (result["status"] === "void") throw createEndedProblem(name, "void");
-    return ok({ ...answer.body, request: name, result: result["result"], ...(warning && { warning }) });
+    return ok({ ...answer.body, request: name, result: result["result"] });
   });
   serve("GET", "/requests", async ({ request: { query }, caller, deadline }) =>
     ok(await listWaitingRequests(chain, caller, (query as { readonly after?: unknown }).after, deadline)),
@@ -168,6 +170,15 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
   });
   monitor.addHealthRoutes(app);
   return app;
+}
+
+/** Ends a connection whose request cannot be read. It may repeat a call that has run, so no status may call it refused. */
+function answerUnreadRequest({ code }: NodeJS.ErrnoException, socket: Duplex): void {
+  const detail = `the request could not be read (${code}); repeat it with the same key`;
+  const body = JSON.stringify(new Problem(STATUS.repeat, "REQUEST_UNREAD", detail).answer.body);
+  const head = `HTTP/1.1 ${STATUS.repeat} Service Unavailable\r\ncontent-type: application/problem+json\r\nconnection: close`;
+  if (socket.writable) socket.write(`${head}\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
+  socket.destroy();
 }
 
 /** Callers keep their connections open, so a server that stops closes them as soon as it has answered all requests. */

@@ -1,6 +1,7 @@
 /** Compares proposed code with the code in force, and lists the parts that cannot be compared. */
 import { isDeepStrictEqual } from "node:util";
 import type { ApplicationDescription } from "../../chain/execution/application.ts";
+import { CALL_RECORD_RULES } from "../../chain/versions.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { toHistoryName } from "../application/history/entryVersions.ts";
 import { splitCollections } from "../application/libraryCollections.ts";
@@ -47,6 +48,8 @@ export interface ComparisonOptions {
   readonly force?: boolean | undefined;
   /** The version that serves after a failed migration. */
   readonly serving?: number | undefined;
+  /** Version of the rules in force, if it is known. */
+  readonly rules?: number | undefined;
 }
 
 /**
@@ -58,7 +61,7 @@ export function computeCodeChange(
   dir: string,
   proposed: Packed,
   difference: ProducerDifference | undefined,
-  { force = false, serving }: ComparisonOptions = {},
+  { force = false, serving, rules = 1 }: ComparisonOptions = {},
 ): CodeChange {
   const { isIsolated: isolated, changesProducers, version } = proposed;
   const loaded = loadPackedApplication(proposed);
@@ -85,7 +88,8 @@ export function computeCodeChange(
     );
   const hasBegun = current?.version === version && version <= (serving ?? version);
   const migrationWarnings = hasBegun ? checkBegunMigration(current, proposed, before, after) : [];
-  const allWarnings = [...(warnings ?? []), ...migrationWarnings, ...(before && after ? checkKeys(before, after) : [])];
+  const keyWarnings = before && after && rules < CALL_RECORD_RULES ? checkKeys(before, after) : [];
+  const allWarnings = [...(warnings ?? []), ...migrationWarnings, ...keyWarnings];
   const overridden = mistakes.map(({ problem }) => problem);
   const notCompared = listGaps(dir, { hash, file: current, description: before }, proposed, after);
   if (hasBegun && version > 1 && migrationWarnings.length === 0)
@@ -125,7 +129,7 @@ function checkBegunMigration(
   ];
 }
 
-/** Warns of code that would not find the idempotency keys that calls have used. */
+/** Warns of code that would not find the idempotency keys that the library has stored under earlier rules. */
 function checkKeys(before: ApplicationDescription, after: ApplicationDescription): string[] {
   if (!before.hasIdempotencyKeys) return [];
   if (!after.hasIdempotencyKeys)

@@ -79,11 +79,12 @@ export async function withOperatorConsent<T extends object>(
   const inForce = difference?.code?.from;
   if (inForce) await findOrDownloadCode(inForce, [own], client);
   const { migration } = (await client?.status()) ?? {};
+  const { versions } = (await client?.producers()) ?? {};
   const serving = migration?.phase === "failed" ? migration.serving : undefined;
   const added = dirs.filter((dir) => !readCode(dir, "installed", code).ok);
   const [first] = added;
   const shown = (): CodeChange => {
-    const change = computeCodeChange(own, packed, difference, { force, serving });
+    const change = computeCodeChange(own, packed, difference, { force, serving, rules: versions?.rules });
     showCodeChange(change);
     return change;
   };

@@ -2,7 +2,7 @@
 import { SIGNED_TEXT_HEADER } from "../../chain/block/transaction.ts";
 import type { ApplicationDescription } from "../../chain/execution/application.ts";
 import { TEXT_SIGNATURE_RULES } from "../../chain/versions.ts";
-import { IDEMPOTENCY_KEY, KEY_RULE } from "../application/idempotency/keyedCalls.ts";
+import { IDEMPOTENCY_KEY, KEY_RULE } from "../../chain/outcomes/keyedCalls.ts";
 
 export type Json = Record<string, unknown>;
 
@@ -79,11 +79,11 @@ function addComponent(document: OpenApiDocument, name: string, schema: Json): Js
 function addSubmissionSchema(
   document: OpenApiDocument,
   submit: Operation,
-  { operations, hasIdempotencyKeys }: ApplicationDescription,
+  { operations }: ApplicationDescription,
 ): void {
   const variants = buildUnionVariants(document, "operation", operations);
   const operation = addComponent(document, "Operation", anyOf(variants));
-  const list = { type: "array", items: hasIdempotencyKeys ? anyOf([operation, KEY_ELEMENT_SCHEMA]) : operation };
+  const list = { type: "array", items: anyOf([operation, KEY_ELEMENT_SCHEMA]) };
   const whole = { type: "object", properties: { operations: list, ...IDEMPOTENCY_SCHEMAS }, required: ["operations"] };
   const single = variants.map((each) => ({ ...each, properties: { ...each.properties, ...IDEMPOTENCY_SCHEMAS } }));
   const signed = addComponent(document, "SignedTransaction", {

@@ -1,12 +1,11 @@
 /** The chain executes at most one call with each idempotency key of an account. */
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { z } from "zod";
 import { utf8 } from "../../base/bytes.ts";
 import * as v1 from "../../src/accounts/v1/index.ts";
-import { appendKey } from "../../src/application/idempotency/keyedCalls.ts";
+import { appendKey } from "../../chain/outcomes/keyedCalls.ts";
 import { application, collection } from "../../src/application/index.ts";
 import { encodePayload } from "../../src/application/json.ts";
-import { RULES_VERSION } from "../../chain/versions.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
 import { payments } from "./payments.ts";
 
@@ -82,12 +81,15 @@ test("A key that a signer has used before it got an account stays used", () => {
 test("Keys belong to the accounts of version 1, too", () => {
   const old = application("old", {})
     .use(v1.accounts())
-    .idempotencyKeys()
-    .operation("work", z.object({}), v1.allow(), () => undefined);
+    .operation("work", z.object({}), v1.allow(), () => undefined)
+    .operation("agree", z.object({}), v1.approvedBy(2, "admin"), () => "agreed");
   const chain = testChain(old, { initialState, trusted: true });
   chain.as("north1").work({}, ORDER);
   chain.as("north1").addKey({ key: keyOf("laptop") });
   expect(() => submitRaw(chain, { work: {} }, "laptop")).toThrow(failsWith("IDEMPOTENCY_KEY_USED"));
+  const agree = () => chain.as("laptop").agree({}, { idempotencyKey: "agreement" }).result;
+  const { result } = chain.as("north2").approve({ request: agree().request });
+  expect(agree()).toMatchObject({ ...result, status: "executed" });
 });
 
 test("A repeated request opens no second one after the first has run, and a repeated approval does not fail", () => {
@@ -95,9 +97,15 @@ test("A repeated request opens no second one after the first has run, and a repe
   const { request } = chain.as("north1").refund(ANN, ORDER).result;
   const approve = () => chain.as("north2").approve({ request }, ORDER).result;
   expect([approve(), approve()]).toMatchObject([{ status: "executed" }, { status: "executed" }]);
-  expect(chain.as("north1").refund(ANN, ORDER).result).toMatchObject({ status: "waiting", request });
+  expect(chain.as("north1").refund(ANN, ORDER).result).toEqual(approve());
   expect(chain.query.pendingApprovals({}).requests).toEqual([]);
   expect(chain.query.paid(ANN)).toBe(1);
+});
+
+test("A repeated request that has been declined fails", () => {
+  const chain = open();
+  chain.as("north2").decline({ request: chain.as("north1").refund(ANN, ORDER).result.request });
+  expect(() => chain.as("north1").refund(ANN, ORDER)).toThrow(failsWith("REQUEST_DECLINED"));
 });
 
 test("Keys stay used during and after a migration, and later versions take keys of accounts", () => {
@@ -117,47 +125,7 @@ test("Keys stay used during and after a migration, and later versions take keys 
     expect(() => submitRaw(upgraded, { pay: { to: "bob" } }, "laptop", `piece ${i}`)).toThrow(/already done/);
 });
 
-test.each([0, 1, 7 * DAY_MS - 1])(
-  "A key that is used %i ms into a week lasts at least 7 days, and at most 14",
-  (ms) => {
-    const chain = open();
-    const usedAt = (chain.time = Math.ceil(chain.time / (7 * DAY_MS)) * 7 * DAY_MS + ms);
-    chain.as("north1").pay(ANN, ORDER);
-    chain.time = usedAt + 7 * DAY_MS;
-    expect(() => submitRaw(chain, { pay: ANN }, "north1")).toThrow(failsWith("IDEMPOTENCY_KEY_USED"));
-    chain.time = usedAt + 14 * DAY_MS;
-    expect(chain.as("north1").pay(ANN, ORDER).result).toBe(2);
-  },
-);
-
-test("The removal of keys shows in none of a test's lists, and runPieces does not wait for it", () => {
-  const chain = open();
-  const { time } = chain;
-  chain.as("north1").pay(ANN, ORDER);
-  expect([chain.scheduled, chain.runPieces(), chain.time]).toEqual([[], false, time]);
-  chain.time += 14 * DAY_MS;
-  expect([chain.ran, chain.failed]).toEqual([[], []]);
-});
-
-test.each([true, false])("Lapsed keys leave the state without a further call (trusted: %s)", (trusted) => {
-  const opened = vi.spyOn(payments, "view");
-  const chain = open(trusted);
-  const [[state]] = opened.mock.calls;
-  opened.mockRestore();
-  const count = trusted ? 900 : 3;
-  // Each week with keys has one further entry.
-  const countKeys = () => state.range("cairnIdempotency", "cairnIdempotencz", Infinity).length;
-  for (let i = 0; i < count; i++) submitRaw(chain, { nothing: {} }, "north1", `old ${i}`);
-  chain.time += 8 * DAY_MS;
-  submitRaw(chain, { nothing: {} }, "north1", "new");
-  expect(countKeys()).toBe(count + 3);
-  chain.time += 7 * DAY_MS;
-  expect(countKeys()).toBe(2);
-  chain.time += 7 * DAY_MS;
-  expect([countKeys(), chain.failed]).toEqual([0, []]);
-});
-
-test("Where nothing can be scheduled, later calls remove the lapsed keys", () => {
+test("Under rules 8, where nothing can be scheduled, later calls remove the lapsed keys", () => {
   const plain = application("plain", {})
     .idempotencyKeys()
     .operation("work", z.object({}), () => undefined);
@@ -174,7 +142,7 @@ test("Where nothing can be scheduled, later calls remove the lapsed keys", () =>
         .map((key) => ({ key, value: stored.get(key) })),
   };
   const work = (key: string, day: number) => {
-    const context = { version: 1, rules: RULES_VERSION, height: 1, time: day * DAY_MS, author: keyOf("ann") };
+    const context = { version: 1, rules: 8, height: 1, time: day * DAY_MS, author: keyOf("ann") };
     plain.execute(encodePayload(appendKey([{ work: {} }], key)), access, context);
   };
   for (const key of "abcd") work(key, 0);
@@ -193,8 +161,7 @@ test("A key that cannot be used is refused with the reason", () => {
     expect(() => submitRaw(chain, { tip: ANN }, "north1", key)).toThrow(/a string of 1 to 255 characters/);
   expect(submitRaw(chain, { tip: ANN }, "north1", "\0€".repeat(127)).result).toBe(1);
   expect(() => chain.as().tip(ANN, ORDER)).toThrow(failsWith("NOT_SIGNED"));
-  for (const misplaced of [{ "cairn.idempotencyKey": "a" }, [{ "cairn.idempotencyKey": "a" }, { tip: ANN }]])
-    expect(() => chain.submit(misplaced, "north1")).toThrow(/as the last element/);
-  const without = application("plain", {}).operation("work", z.object({}), () => undefined);
-  expect(() => testChain(without, { trusted: true }).as("ann").work({}, ORDER)).toThrow(/add \.idempotencyKeys\(\)/);
+  const key = { "cairn.idempotencyKey": "a" };
+  for (const misplaced of [key, [key], [key, { tip: ANN }], [{ tip: ANN }, key, key]])
+    expect(() => chain.submit(misplaced, "north1")).toThrow(/ last element after /);
 });

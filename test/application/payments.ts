@@ -18,5 +18,9 @@ export const payments = application("payments", { paid: collection<number>(), se
   })
   .operation("pay", input, allow(["admin", "clerk"]), (given, _, { call }) => call("tip", given))
   .operation("refund", input, approvedBy({ role: "admin", count: 2 }), (given, _, { call }) => call("tip", given))
+  .operation("close", z.object({ to: z.string(), isClosed: z.boolean() }), ({ to, isClosed }, { paid }) => {
+    if (isClosed) paid.set(`closed/${to}`, 1);
+    else paid.delete(`closed/${to}`);
+  })
   .operation("nothing", z.object({}), () => undefined)
   .query("paid", input, ({ to }, { paid }) => paid.get(to) ?? 0);

@@ -10,39 +10,27 @@ const [OLD, NEW] = ["a".repeat(64), "b".repeat(64)];
 
 /** A node whose answers to submissions do not name its chain, as on a stream. `reply` gets the number of the submission. */
 function connect(reply: (count: number, chain: { id: string; continues?: object }) => "lost" | "done" | "refused") {
-  const chain = { id: OLD, continues: undefined, olderChains: undefined, downUntil: 0 };
+  const chain = { id: OLD, continues: undefined, downUntil: 0 };
   const seen = { ids: [] as string[], digests: [] as string[], executed: new Set<string>() };
-  const createNode =
-    (unrecordedBefore?: number) =>
-    ({ path, body }) => {
-      if (nodes.time.now < chain.downUntil) return "down";
-      const headers = { "cairn-chain": chain.id, "cairn-lifetime": "600000" };
-      const application = { name: "notes", version: 1 };
-      if (path === "/v1/genesis")
-        return json({ ...genesisRoute.example, application, continues: chain.continues, time: START }, 200, headers);
-      const asked = path.split("/").at(-1);
-      if (seen.executed.has(asked) && unrecordedBefore === undefined)
-        return json({ id: asked, status: "irreversible", height: 1, index: 0, chainId: OLD }, 200, headers);
-      if (!path.endsWith("/batch"))
-        return failure(
-          404,
-          "TRANSACTION_NOT_FOUND",
-          {
-            absentIfExpired: { from: 0, to: START + 1 },
-            olderChains: chain.olderChains,
-            unrecordedBefore,
-          },
-          headers,
-        );
-      const id = toHex(computeTransactionId([...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array));
-      const kind = reply(seen.ids.push(id), chain);
-      if (kind === "lost") return kind;
-      if (kind === "refused")
-        return json({ id, status: "invalid", error: { code: "SIGNATURE_INVALID", message: "no" } });
-      seen.executed.add(id);
-      return json({ id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } });
-    };
-  const nodes = new VirtualNodes({ a: createNode(), bare: createNode(Number.MAX_SAFE_INTEGER) });
+  const node = ({ path, body }) => {
+    if (nodes.time.now < chain.downUntil) return "down";
+    const headers = { "cairn-chain": chain.id, "cairn-lifetime": "600000" };
+    const application = { name: "notes", version: 1 };
+    if (path === "/v1/genesis")
+      return json({ ...genesisRoute.example, application, continues: chain.continues, time: START }, 200, headers);
+    const asked = path.split("/").at(-1);
+    if (seen.executed.has(asked))
+      return json({ id: asked, status: "irreversible", height: 1, index: 0, chainId: OLD }, 200, headers);
+    if (!path.endsWith("/batch"))
+      return failure(404, "TRANSACTION_NOT_FOUND", { absentIfExpired: { from: 0, to: START + 1 } }, headers);
+    const id = toHex(computeTransactionId([...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array));
+    const kind = reply(seen.ids.push(id), chain);
+    if (kind === "lost") return kind;
+    if (kind === "refused") return json({ id, status: "invalid", error: { code: "SIGNATURE_INVALID", message: "no" } });
+    seen.executed.add(id);
+    return json({ id, status: "irreversible", height: 1, index: 0, receipt: { ok: true } });
+  };
+  const nodes = new VirtualNodes({ a: node });
   const sign = (digest: Uint8Array) => (seen.digests.push(toHex(digest)), Uint8Array.of(...digest, ...digest));
   const open = (names = ["a"]) =>
     nodes
@@ -77,32 +65,6 @@ test("A node of an unrelated chain cannot end a call that another node may have"
   await expect(call()).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
-test("A call with its caller's nonce keeps its id after any number of recoveries, if an old chain has executed it", async () => {
-  const { nodes, seen, chain, open } = connect(() => "done");
-  const [done, later] = ["1", "2"].map((digit) => ({
-    operations: [{ add: {} }],
-    nonce: digit.repeat(32),
-    expiresAt: START + 20_000,
-  }));
-  const { id } = await nodes.run(open().outcome(done));
-  const oldId = (await nodes.run(open().prepare(later))).id;
-  recover(chain);
-  expect(await nodes.run(open().outcome(done))).toMatchObject({ id });
-  expect(await nodes.run(open().prepare(done))).toMatchObject({ id });
-  expect((await nodes.run(open().outcome(later))).id).not.toBe(oldId);
-  expect(seen.executed.size).toBe(2);
-  Object.assign(chain, { id: "e".repeat(64), continues: { chainId: NEW }, olderChains: [OLD] });
-  expect(await nodes.run(open().outcome(done))).toMatchObject({ id });
-});
-
-test("A call with its caller's nonce keeps its id after a reset of the time, however late it expires", async () => {
-  const { nodes, chain, open } = connect(() => "done");
-  const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + 86_400_000 };
-  const { id } = await nodes.run(open().outcome(call));
-  recover(chain);
-  expect(await nodes.run(open().outcome(call))).toMatchObject({ id });
-});
-
 test("A client that has missed a recovery signs a call with its caller's nonce for the new chain", async () => {
   const { nodes, seen, open } = connect((count, chain) => (count === 1 ? (recover(chain), "refused") : "done"));
   const call = { operations: [{ add: {} }], nonce: "1".repeat(32), expiresAt: START + 20_000 };
@@ -110,25 +72,6 @@ test("A client that has missed a recovery signs a call with its caller's nonce f
   expect(outcome).toMatchObject({ status: "irreversible" });
   expect(await nodes.run(open().outcome(call))).toMatchObject({ id: outcome.id });
   expect(seen.executed.size).toBe(1);
-});
-
-test("A call with its caller's nonce is not signed again on the word of a node that lacks the earlier transactions", async () => {
-  const { nodes, seen, chain, open } = connect(() => "done");
-  const call = (digit: string, ms: number) => ({
-    operations: [{ add: {} }],
-    nonce: digit.repeat(32),
-    expiresAt: START + ms,
-  });
-  const { id } = await nodes.run(open().outcome(call("1", 20_000)));
-  recover(chain);
-  await expect(nodes.run(open(["bare"]).outcome(call("1", 20_000)))).rejects.toMatchObject({
-    code: "OUTCOME_UNKNOWN",
-    details: { id },
-  });
-  expect(seen.executed.size).toBe(1);
-  await nodes.run(open(["bare", "a"]).outcome(call("2", 20_000)));
-  await nodes.run(open(["bare"]).outcome(call("3", genesisRoute.example.limits.expiryAheadMs + 1)));
-  expect(seen.executed.size).toBe(3);
 });
 
 test.each([

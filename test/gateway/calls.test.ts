@@ -6,7 +6,6 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CairnClient, ClientError } from "../../src/client/index.ts";
-import { describeDoneCall, UNPROVEN_TEXT, UNTOLD_TEXT } from "../../src/client/submit/outcome.ts";
 import { reserveAddress } from "../fixtures/resources.ts";
 import { openBank, toToken } from "./fixture.ts";
 import { fetchAsOwner } from "../../tools/network/fetchAsOwner.ts";
@@ -53,83 +52,22 @@ test("After a final refusal, the copy that an earlier request has left behind ca
   expect(await balanceOf("c")).toBe(0);
 });
 
-test("A call that is done, but whose result no node has, is not to be repeated", async () => {
+test("A call from before the vote for rules 9 whose block no node has is not to be repeated", async () => {
   const { ask } = await start();
   const place = { id: "a".repeat(64), height: 7 };
-  const keys = ["of another transaction", "of its own transaction"];
-  for (const idempotencyKey of keys) await app.submit.pay({ to: "gone", cents: 1 }, { idempotencyKey });
-  const submit = vi
-    .spyOn(CairnClient.prototype, "submit")
-    .mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", place))
-    .mockResolvedValueOnce({ status: "irreversible", ...place, index: 0, warning: describeDoneCall(place) });
-  onTestFinished(() => submit.mockRestore());
-  for (const key of keys)
-    expect(await ask("ann", "/calls/pay", { to: "gone", cents: 1 }, key)).toEqual({
-      http: 208,
-      status: "pruned",
-      ...place,
-    });
-});
-
-const refusal = (nodeCode: string, nodeDetails?: object) => new ClientError("REFUSED", "no", { nodeCode, nodeDetails });
-
-test.each([
-  ["is away", new ClientError("UNREACHABLE", "away")],
-  ["is behind", refusal("TRANSACTION_NOT_FOUND")],
-  ["builds its index", refusal("TRANSACTION_NOT_FOUND", { backfilling: true })],
-  ["copies its history", refusal("BLOCKS_GONE", { backfilling: true })],
-])("A call is not called pruned if the node with its receipt %s", async (how, error) => {
-  const { ask } = await start();
-  const input = { to: how, cents: 1 };
-  const { id, height } = await app.submit.pay(input, how === "is behind" ? {} : { idempotencyKey: how });
   const submit = vi.spyOn(CairnClient.prototype, "submit");
-  submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", { id, height }));
-  const get = vi.spyOn(CairnClient.prototype, "get");
-  get.mockImplementation(async (path) =>
-    path.endsWith(id) ? Promise.reject(error) : (await fetchAsOwner(node.url + path)).json(),
-  );
-  onTestFinished(() => [submit, get].forEach((spy) => spy.mockRestore()));
-  expect(await ask("ann", "/calls/pay", input, how)).toMatchObject({
-    http: 503,
-    detail: expect.stringContaining("may have the result"),
-  });
+  submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", place));
+  onTestFinished(() => submit.mockRestore());
+  const answer = await ask("ann", "/calls/pay", { to: "gone", cents: 1 }, "gone");
+  expect(answer).toEqual({ http: 208, status: "pruned", ...place });
 });
 
-test("A call that the client calls done without a result is judged by the receipt that a node has", async () => {
-  const { ask } = await start();
-  const input = { to: "returned", cents: 1 };
-  const { id, height, waiting } = await app.submit.grant(input, { idempotencyKey: "returned" });
-  await app.submit.withdrawApproval({ request: waiting[0].request });
-  const submit = vi.spyOn(CairnClient.prototype, "submit");
-  submit.mockRejectedValueOnce(new ClientError("ALREADY_DONE", "already done", { id, height }));
-  onTestFinished(() => submit.mockRestore());
-  expect(await ask("ann", "/calls/grant", input, "returned")).toMatchObject({ http: 400, code: "REQUEST_WITHDRAWN" });
-});
-
-test("A call that waits, and whose receipt no node has, is warned that the request may be another call's", async () => {
-  const { ask } = await start();
-  const input = { to: "joined", cents: 1 };
-  const { id, height, waiting } = await app.submit.grant(input);
-  const submit = vi.spyOn(CairnClient.prototype, "submit");
-  submit.mockResolvedValueOnce({ status: "irreversible", id, height, index: -1, waiting });
-  onTestFinished(() => submit.mockRestore());
-  expect(await ask("ann", "/calls/grant", input, "joined")).toMatchObject({
-    http: 202,
-    warning: expect.stringContaining("an earlier call with the same input"),
-  });
-  await app.submit.withdrawApproval({ request: waiting[0].request });
-});
-
-test("No answer is final while no node tells what has become of an earlier copy of the call", async () => {
-  const { ask } = await start();
-  const failure = { status: "rejected", code: "TRANSACTION_FAILED", message: "FROZEN: no", warning: UNPROVEN_TEXT };
-  const submit = vi
-    .spyOn(CairnClient.prototype, "submit")
-    .mockResolvedValueOnce(failure)
-    .mockRejectedValueOnce(new ClientError("ALREADY_DONE", `already done; ${UNTOLD_TEXT}`));
-  onTestFinished(() => submit.mockRestore());
-  for (const key of ["unproven", "untold"])
-    expect(await ask("ann", "/calls/pay", { to: "unproven", cents: 1 }, key)).toMatchObject({ http: 503 });
+test("A request that cannot be read is not called refused, since it may repeat a call that has run", async () => {
+  const line = connect(Number(new URL((await start()).url).port), "127.0.0.1");
+  line.write("POST /calls/pay HTTP/1.1\r\nidempotency-key\0");
+  const answer = (await line.toArray()).join("");
+  expect(answer).toMatch(/^HTTP.1.1 503 /);
+  expect(JSON.parse(answer.split("\r\n\r\n")[1])).toMatchObject({ code: "REQUEST_UNREAD" });
 });
 
 test("A call that is under way during a recovery is told so before its time is over", async () => {
@@ -186,7 +124,7 @@ test("A call that needs approvals waits, and its repetition tells what has becom
   const approveOther = (key: string) => ask("bob", `/requests/${request}/approve`, other, key);
   expect(await approveOther("approval 1")).toMatchObject({ http: 422, code: "IDEMPOTENCY_KEY_CONFLICT" });
   expect(await approveOther("approval 2")).toMatchObject({ http: 400, code: "OTHER_REQUEST" });
-  expect(await grant("grant 1")).toMatchObject({ http: 200, status: "done", request });
+  expect(await grant("grant 1")).toMatchObject({ http: 200, status: "done", request, result: 9 });
   expect(await ask("ann", `/requests/${request}`)).toMatchObject({ http: 200, status: "executed" });
   expect(await balanceOf("d")).toBe(9);
 

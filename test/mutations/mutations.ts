@@ -17,6 +17,7 @@ import { TRANSACTIONS } from "./transactions.ts";
 import { APPLICATIONS } from "./applications.ts";
 import { LIGHT_CLIENT } from "./lightClient.ts";
 import { STATE_TREE } from "./stateTree.ts";
+import { OUTCOMES } from "./outcomes.ts";
 import { type Mutation, mutationOf } from "./runner.ts";
 
 export const MUTATIONS: readonly Mutation[] = [
@@ -35,6 +36,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...APPLICATIONS,
   ...LIGHT_CLIENT,
   ...STATE_TREE,
+  ...OUTCOMES,
 ].map(mutationOf);
 
 /** Unchanged sources, in which a sweep must find nothing. Otherwise its findings in mutations would prove nothing. */

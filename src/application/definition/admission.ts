@@ -10,7 +10,13 @@ import type {
   TrimmedPayload,
 } from "../../../chain/execution/application.ts";
 import { NOT_ADMITTED } from "../failureCode.ts";
-import { describeMissingSupport, IDEMPOTENCY_KEY, isValidKey, KEY_RULE, splitKey } from "../idempotency/keyedCalls.ts";
+import {
+  describeMissingSupport,
+  IDEMPOTENCY_KEY,
+  isValidKey,
+  KEY_RULE,
+  splitKey,
+} from "../../../chain/outcomes/keyedCalls.ts";
 import { toOriginal } from "../legacy/checkedInheritance.ts";
 import { JOB_OPERATION, NO_STATE } from "../jobs/jobRecords.ts";
 import { refuseSubmittedJobPiece } from "../jobs/runJob.ts";

@@ -2,7 +2,7 @@
 import type { Application, OperationWatcher, QueryContext } from "../../../chain/execution/application.ts";
 import type { AdmissionContext } from "../guard.ts";
 import type { Converters, FormChangesByCollection } from "../history/versionConversion.ts";
-import type { SignerAccounts } from "../idempotency/usedKeys.ts";
+import type { SignerAccounts } from "../legacy/usedKeys.ts";
 import type { Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
 import type { Schema } from "../schema.ts";

@@ -1,6 +1,6 @@
 /** `cairn call` and `cairn query`, for any application. */
 import { indentJson } from "../../../base/indentedJson.ts";
-import { isValidKey, KEY_RULE } from "../../application/idempotency/keyedCalls.ts";
+import { isValidKey, KEY_RULE } from "../../../chain/outcomes/keyedCalls.ts";
 import { NOT_JSON, parseStrictJson } from "../../application/parseJson.ts";
 import type { TransactionInput } from "../../client/index.ts";
 import { toPrintable } from "../../system/displayText.ts";

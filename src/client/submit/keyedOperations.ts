@@ -1,6 +1,6 @@
 /** Reads the idempotency key of an encoded transaction. */
 import { decodeTransaction } from "../../../chain/block/transaction.ts";
-import { isValidKey, splitKey } from "../../application/idempotency/keyedCalls.ts";
+import { isValidKey, splitKey } from "../../../chain/outcomes/keyedCalls.ts";
 import { decodeJson, type NamedValue, readOperations } from "../../application/json.ts";
 
 /** Returns a transaction's key with its other operations; undefined if it has no valid key. */

@@ -2,11 +2,12 @@
  * Runs queries and dry runs on pinned states. Short calls run on the main thread, and long calls of sandboxed code in
  * worker threads.
  */
-import type { Application, QueryContext, StateView } from "../../../chain/execution/application.ts";
+import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
 import { getVersionsInForce } from "../../../chain/producers/producerChange.ts";
+import { getProducerSetVersions } from "../../../chain/producers/producerSets.ts";
 import { findIsolatedCallHandle, type IsolatedCallHandle } from "../../runtime/isolation/isolatedApplication.ts";
 import { getInitialVersions } from "../../directory/genesisFile.ts";
 import {
@@ -56,7 +57,14 @@ export class QueryExecutor {
     const { engine, limits, terms, continues } = genesis;
     // After a recovery, the heights that the application sees continue from those of the predecessor chain.
     const applicationHeight = continues?.applicationHeight ?? 0;
-    this.#chain = { engine, limits, terms, versions: getInitialVersions(genesis), applicationHeight };
+    this.#chain = {
+      chainId: genesis.chainId,
+      engine,
+      limits,
+      terms,
+      versions: getInitialVersions(genesis),
+      applicationHeight,
+    };
     this.#host = host;
     this.pins = new StatePins(host.ledger, host.database);
     this.answers = new QueryResultCache(host.ledger);
@@ -82,7 +90,7 @@ export class QueryExecutor {
     reads?: ReadSet,
   ): ReturnType<typeof runQuery> => {
     const { node, state } = this.#getStateView(at);
-    const call = { query: { name, input }, context: this.#makeQueryContext(node, state) };
+    const call = { query: { name, input }, ...this.#makeQueryContext(node, state) };
     return runQuery(this.#host.application, state, call, onNow, reads);
   };
 
@@ -177,15 +185,16 @@ export class QueryExecutor {
   }
 
   #attachContext(call: ReaderCall, node: PinnedBlock, state: StateView): CallWithContext {
-    if ("name" in call) return { query: call, context: this.#makeQueryContext(node, state) };
+    if ("name" in call) return { query: call, ...this.#makeQueryContext(node, state) };
     return { request: call, setting: this.#makeDryRunEnvironment(node) };
   }
 
-  #makeQueryContext({ height, sets, block }: PinnedBlock, state: StateView): QueryContext {
+  #makeQueryContext({ height, sets, setsAfter, block }: PinnedBlock, state: StateView) {
     const { versions, applicationHeight } = this.#chain;
     const { rules, application: version } = getVersionsInForce(sets, versions, state);
     const { time } = block.header;
-    return { height: applicationHeight + height, time, now: Math.max(time, this.#host.now()), version, rules };
+    const context = { height: applicationHeight + height, time, now: Math.max(time, this.#host.now()), version, rules };
+    return { context, nextRules: getProducerSetVersions(setsAfter, versions).rules };
   }
 
   #makeDryRunEnvironment({ height, view, sets, block }: PinnedBlock) {

@@ -28,7 +28,7 @@ export class ReadInterrupted extends Error {
 }
 
 /** The fields of a block that a pin retains. A whole `BlockNode` would keep all its descendants in memory. */
-export type PinnedBlock = Pick<BlockNode, "height" | "view" | "sets" | "block">;
+export type PinnedBlock = Pick<BlockNode, "height" | "view" | "sets" | "setsAfter" | "block">;
 
 type Read = StateView["get"];
 
@@ -87,7 +87,7 @@ export class StatePin {
 
   constructor(pins: StatePins, node: BlockNode) {
     this.#pins = pins;
-    this.node = { height: node.height, view: node.view, sets: node.sets, block: node.block };
+    this.node = { height: node.height, view: node.view, sets: node.sets, setsAfter: node.setsAfter, block: node.block };
     this.#isIrreversible = node === pins.ledger.irreversible;
   }
 

@@ -18,7 +18,7 @@ import { BoundedMap } from "../../../base/boundedMap.ts";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { type Decoded, hash, message, repeated, uint } from "../../../base/codec.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
-import { splitKey } from "../../application/idempotency/keyedCalls.ts";
+import { splitKey } from "../../../chain/outcomes/keyedCalls.ts";
 import { decodeJson, readOperations } from "../../application/json.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { getErrorMessage } from "../../system/systemError.ts";

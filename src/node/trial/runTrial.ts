@@ -56,7 +56,7 @@ export interface TrialPlan {
 
 /** The two codes of a trial, and the state on which it runs. */
 interface TrialSetting {
-  readonly genesis: Pick<Genesis, "engine" | "limits" | "versions" | "terms" | "continues">;
+  readonly genesis: Pick<Genesis, "chainId" | "engine" | "limits" | "versions" | "terms" | "continues">;
   readonly application: Application;
   /** Throws if the code is missing. */
   readonly loadInForce: () => Application;
@@ -102,7 +102,7 @@ export function runTrial(
     makeSingleSet(makeConfiguration(configuration.producers, each, configuration.engine, { ...configuration, code }));
   const [setsBefore, sets] = [makeSets(decided, configuration.code), makeSets(tried, packed)];
   const applicationHeight = continues?.applicationHeight ?? 0;
-  const setting = { engine, limits, versions, terms, applicationHeight };
+  const setting = { chainId: genesis.chainId, engine, limits, versions, terms, applicationHeight };
   const place = { height: height + 1, time, sets, setsBefore };
   const continueWith = (code: Application) =>
     new TrialChain({ ...setting, application: code }, makeCopy(), { ...place, sets: setsBefore });

@@ -5,7 +5,8 @@
 import { compareBytes, concatBytes, fromBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { SnapshotEntry } from "../../../chain/snapshot.ts";
-import { toWeek, toWeekKey, USED_KEYS_PREFIX, WEEK_MS } from "../../application/idempotency/usedKeys.ts";
+import { USED_KEYS_PREFIX, WEEK_MS } from "../../../chain/legacy/libraryKeys.ts";
+import { toWeek, toWeekKey } from "../../application/legacy/usedKeys.ts";
 
 const USED_KEYS_END = `${USED_KEYS_PREFIX}\xff`;
 /** Number of keys that are read together. */

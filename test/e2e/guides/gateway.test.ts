@@ -14,10 +14,7 @@ test("The programs in Python and Java pay, approve and query, and a second run c
   const north = { title: "North", admins: { ann: "@ann", bob: "@bob" } };
   const cairn = { application: "./purchases.ts", devKeys: ["ann", "bob"], initialState: { organisations: { north } } };
   programmer.write("package.json", JSON.stringify({ type: "module", cairn }));
-  programmer.write(
-    "purchases.ts",
-    sampleOf("accounts", "Write the application").replace(".strict()", "$&.idempotencyKeys()"),
-  );
+  programmer.write("purchases.ts", sampleOf("accounts", "Write the application"));
   await programmer.type("cairn dev");
   await guide.follow("Try it");
   const runs = { python: ["pay.py", "/usr/bin/python3"], java: ["Pay.java", "java -XX:TieredStopAtLevel=1"] };

@@ -1,9 +1,7 @@
 /** Clients and commands repeat keyed calls at a running node. */
-import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
-import { afterAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { toHex } from "../../../base/bytes.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
@@ -16,7 +14,6 @@ import { payments } from "../../application/payments.ts";
 import { answerOf } from "../../fixtures/commandLine.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { startSoleNode } from "../../fixtures/soleNode.ts";
-import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 const root = scratchDirectory();
 await answerOf(["keys", "generate", "ann.key"], root);
@@ -114,37 +111,6 @@ test.each([
   },
 );
 
-test.each([
-  ["says that it waits", "its block was made during the call", {}],
-  ["says that it waits", "its block was begun before the call", { leadMs: 0 }],
-  ["says that it waits", "the client's clock is ahead", { leadMs: 0, shiftMs: 600_000 }],
-  ["says that it waits", "the client's clock is behind", { leadMs: 0, shiftMs: -600_000 }],
-  ["says that it waits", "its first answer is lost", { isLost: true }],
-  ["is done", "the chain's time is ahead of the producers' clocks", { leadMs: 600_000 }],
-  ["is done", "the node knew its bytes at once, whatever its clock says", { status: "inChain", leadMs: 0 }],
-  ["is done", "a node of release 0.7.0 knew its bytes", { status: "inChain" }],
-])("A request that is approved during its submission %s if %s", async (told, to, situation) => {
-  const { shiftMs = 0, status = "irreversible", leadMs, isLost } = situation;
-  const { bytes } = await connect().prepare({ refund: { to } });
-  let isApproved = false;
-  const approveFirst: Fetch = async (url, init) => {
-    const receivedAt = leadMs === undefined ? undefined : Date.now() - leadMs;
-    const answer = await fetch(url, init);
-    if (isApproved || !url.includes("/transactions/batch")) return answer;
-    const reply = await answer.json();
-    await connect(bob).submit.approve({ request: reply.receipt.result.request });
-    isApproved = true;
-    return isLost ? Promise.reject(new TypeError("lost")) : Response.json({ receivedAt, ...reply, status });
-  };
-  const client = new CairnClient(node.url, { platform: { fetch: approveFirst, now: () => Date.now() + shiftMs } });
-  const { waiting, receipt, warning } = await client.submit(bytes);
-  expect(warning).toBeUndefined();
-  expect([waiting?.length, receipt.result.status]).toEqual(
-    told === "is done" ? [undefined, "executed"] : [1, "waiting"],
-  );
-  expect(await countPaid(to)).toBe(1);
-});
-
 test("A repetition of an approved request is done although its own first answer is lost", async () => {
   const { bytes } = await connect().prepare({ refund: { to: "lost again" } });
   const { waiting } = await node.client.submit(bytes);
@@ -155,198 +121,14 @@ test("A repetition of an approved request is done although its own first answer 
   expect([again.waiting, again.receipt.result]).toEqual([undefined, result]);
 });
 
-test("The first submission of a stored request needs no read", async () => {
-  const reads: string[] = [];
-  const noting: Fetch = (url, init) => (url.includes("/batch") || reads.push(url), fetch(url, init));
-  const client = new CairnClient(node.url, { platform: { fetch: noting } });
-  for (let i = 0; i < 20; i++) {
-    const { bytes } = await connect().prepare({ refund: { to: `stored ${i}` } });
-    expect((await client.submit(bytes)).waiting).toHaveLength(1);
-  }
-  expect(reads).toEqual([]);
-});
-
 test.each([
   ["a node's error", () => answerError(403, "FORBIDDEN")],
   ["its own page", () => new Response("<h1>Forbidden</h1>", { status: 403 })],
-])("A repeated request keeps its outcome, with a warning, if a proxy refuses queries with %s", async (to, refuse) => {
+])("A repeated request is not said to wait if a proxy refuses queries with %s", async (to, refuse) => {
   const { bytes } = await connect().prepare({ refund: { to } });
   const client = new CairnClient(node.url, { platform: { fetch: changeReplies((reply) => reply, refuse) } });
-  const first = await client.submit(bytes);
-  expect(first).not.toHaveProperty("warning");
-  expect(await client.submit(bytes)).toEqual({ ...first, warning: expect.stringContaining("may have ended") });
-});
-
-test("While no node can tell whether a request still waits, each submission keeps its outcome, with a warning", async () => {
-  const prepare = () => connect().prepare({ refund: { to: "no quorum" } }, { idempotencyKey: "no quorum" });
-  const [first, second] = [await prepare(), await prepare()];
-  const cutOff = changeReplies(
-    (reply) => ({ receivedAt: Date.now(), ...reply }),
-    (url) => (url.includes("linearizable=true") ? answerError(503, "NO_QUORUM") : undefined),
-  );
-  for (const { bytes } of [first, first, second])
-    expect(await new CairnClient(node.url, { platform: { fetch: cutOff } }).submit(bytes)).toMatchObject({
-      status: "irreversible",
-      id: first.id,
-      waiting: [{ operation: "refund" }],
-      warning: expect.stringContaining("may have ended"),
-    });
-});
-
-test.each(["ending gone", undefined])(
-  "The stored bytes of a request with the key %s are done without a receipt if no node has the block that has run it",
-  async (idempotencyKey) => {
-    const call = {
-      refund: { to: `gone with ${idempotencyKey}` },
-      nonce: "01".repeat(16),
-      expiresAt: Date.now() + 25_000,
-    };
-    const { bytes } = await connect().prepare(call, { idempotencyKey });
-    const { id, height, index, waiting } = await node.client.submit(bytes);
-    await connect(bob).submit.approve({ request: waiting[0].request });
-    const gone: Fetch = async (url, init) =>
-      url.includes("/transactions?") ? answerError(410, "BLOCKS_GONE") : fetch(url, init);
-    const client = new CairnClient(node.url, { platform: { fetch: gone } });
-    const done = { status: "irreversible", id, height, index, warning: expect.stringMatching(/^already done/) };
-    expect([await client.submit(bytes), ...(await client.submitMany([bytes]))]).toEqual([done, done]);
-    expect(await connect(ann, gone).outcome(call, { idempotencyKey })).toEqual(done);
-  },
-);
-
-/** Connects to the node under two names. `change` can answer in its place, and is told whether it is the first name. */
-function connectTwice(change: (url: string, isFirst: boolean, init: RequestInit) => Promise<Response> | undefined) {
-  const through: Fetch = (url, init) =>
-    change(url, url.startsWith("http://first"), init) ?? fetchAsOwner(url.replace(/^http:..\w+/, node.url), init);
-  return new CairnClient(["http://first", "http://second"], { platform: { fetch: through } });
-}
-
-test("A repeated request gets its result from another node if the first one has pruned the block that has run it", async () => {
-  const { bytes } = await connect().prepare({ refund: { to: "empty page" } });
-  const { waiting } = await node.client.submit(bytes);
-  const { result } = await connect(bob).submit.approve({ request: waiting[0].request });
-  const empty = async () => Response.json({ transactions: [], looked: null, next: null });
-  const client = connectTwice((url, isFirst) => (isFirst && url.includes("/transactions?") ? empty() : undefined));
-  expect(await client.submit(bytes)).toMatchObject({ receipt: { result } });
-  const refusing = connectTwice((url, isFirst) => {
-    if (!url.includes("/transactions?")) return undefined;
-    return isFirst ? empty() : Promise.resolve(answerError(403, "FORBIDDEN"));
-  });
-  expect(await refusing.submit(bytes)).toMatchObject({ warning: expect.stringContaining("no node has told") });
-});
-
-test("A repeated request waits although one node has pruned its block, and the lookup at the other hangs", async () => {
-  const refund = (app) => app.submit.refund({ to: "hangs" }, { idempotencyKey: "hangs", timeoutMs: 6_000 });
-  const { id, waiting } = await refund(connect());
-  const client = connectTwice((url, isFirst, { signal }) => {
-    if (!url.endsWith(id)) return undefined;
-    if (isFirst) return Promise.resolve(answerError(410, "BLOCKS_GONE"));
-    return once(signal, "abort").then(() => Promise.reject(new Error("aborted")));
-  });
-  expect(await refund(client.for(payments, { signer: ann }))).toMatchObject({ id, waiting });
-});
-
-test("A repetition gets its result from a node that answers only after half of the time limit", async () => {
-  const pay = (app) => app.submit.pay({ to: "returns" }, { idempotencyKey: "returns", timeoutMs: 600_000 });
-  const first = await pay(connect());
-  const [halfTime, question] = [Promise.withResolvers(), Promise.withResolvers()];
-  const slow: Fetch = async (url, init) => {
-    if (url.includes("accountOfKey")) question.resolve();
-    if (url.endsWith(first.id)) await (halfTime.resolve(), question.promise);
-    return fetch(url, init);
-  };
-  const sleep = (ms: number, signal?: AbortSignal) =>
-    Math.round(ms / 100_000) === 3 ? halfTime.promise : delay(ms, undefined, { signal }).catch(() => undefined);
-  const client = new CairnClient(node.url, { platform: { fetch: slow, sleep } });
-  expect(await pay(client.for(payments, { signer: ann }))).toEqual(first);
-});
-
-test("Many repetitions at once all get their results, although the node serves few searches at a time", async () => {
-  const refundAll = (app) =>
-    Promise.all(
-      Array.from({ length: 20 }, (_, i) => app.submit.refund({ to: `${i}` }, { idempotencyKey: `many ${i}` })),
-    );
-  const approver = connect(bob);
-  await Promise.all(
-    (await refundAll(connect())).map(({ waiting }) => approver.submit.approve({ request: waiting[0].request })),
-  );
-  const attempts = new Map<string, number>();
-  let [searches, mostSearches] = [0, 0];
-  const busy: Fetch = async (url, init) => {
-    if (!url.includes("/transactions?")) return fetch(url, init);
-    attempts.set(url, (attempts.get(url) ?? 0) + 1);
-    mostSearches = Math.max(mostSearches, ++searches);
-    await delay(50);
-    searches--;
-    return attempts.get(url) < 3 ? answerError(503, "BUSY") : fetch(url, init);
-  };
-  const outcomes = await refundAll(connect(ann, busy));
-  expect(outcomes.map(({ result }) => result.status)).toEqual(Array(20).fill("executed"));
-  expect(mostSearches).toBeLessThanOrEqual(8);
-});
-
-test("A transaction with two requests names the one that waits if no node has the block that has run the other", async () => {
-  const { bytes } = await connect().prepare([{ refund: { to: "one of two" } }, { refund: { to: "two of two" } }]);
-  const { receipt: _, waiting, ...place } = await node.client.submit(bytes);
-  await connect(bob).submit.approve({ request: waiting[0].request });
-  const gone: Fetch = async (url, init) =>
-    url.includes("/transactions?") ? answerError(410, "BLOCKS_GONE") : fetch(url, init);
-  const again = await new CairnClient(node.url, { platform: { fetch: gone } }).submit(bytes);
-  expect(again).toEqual({ ...place, waiting: [waiting[1]] });
-});
-
-test("A first submission of a request does not wait for its deadline if its node is gone afterwards", async () => {
-  let queries = 0;
-  const gone = changeReplies(
-    (reply) => ({ receivedAt: Date.now(), ...reply }),
-    () => (queries++, new Response("Bad Gateway", { status: 502 })),
-  );
-  const prepared = await connect().prepare({ refund: { to: "last answer" } });
-  const outcome = await new CairnClient(node.url, { platform: { fetch: gone } }).submit(prepared, { timeoutMs: 9_000 });
-  expect([outcome.waiting.length, outcome.warning, queries]).toEqual([1, expect.stringContaining("may have ended"), 2]);
-});
-
-test("A first submission of a request does not wait for its deadline if its node freezes afterwards", async () => {
-  let [isFrozen, skippedMs] = [false, 0];
-  const freezing: Fetch = async (url, init) => {
-    if (isFrozen) return once(init.signal, "abort").then(() => Promise.reject(new Error("aborted")));
-    const reply = await (await fetch(url, init)).json();
-    isFrozen = true;
-    return Response.json({ receivedAt: Date.now(), ...reply });
-  };
-  const sleep = async (ms: number, signal?: AbortSignal) => {
-    if (isFrozen) skippedMs += ms;
-    else await delay(ms, undefined, { signal }).catch(() => undefined);
-  };
-  const platform = { fetch: freezing, now: () => Date.now() + skippedMs, sleep };
-  const prepared = await connect().prepare({ refund: { to: "frozen" } });
-  const { waiting, warning } = await new CairnClient(node.url, { platform }).submit(prepared);
-  expect([waiting.length, warning]).toEqual([1, expect.stringContaining("may have ended")]);
-  expect(skippedMs).toBeLessThanOrEqual(10_000);
-});
-
-test.each([
-  ["this release", {}],
-  ["release 0.7.0", { receivedAt: undefined }],
-])("A first submission that was pending keeps its outcome if a node of %s answers no query", async (to, told) => {
-  const slow = changeReplies(
-    (reply) => (reply.status === "inChain" ? { ...reply, ...told } : { id: reply.id, status: "pending" }),
-    () => new Response("Bad Gateway", { status: 502 }),
-  );
-  const client = new CairnClient(node.url, { platform: { fetch: slow } });
-  const { waiting, warning } = await client.submit(await connect().prepare({ refund: { to } }), { timeoutMs: 10_000 });
-  expect([waiting.length, warning]).toEqual([1, expect.stringContaining("may have ended")]);
-});
-
-test("A pause that a proxy asks of the question about a request holds up no later submission", async () => {
-  const limited = changeReplies(
-    (reply) => ({ receivedAt: Date.now(), ...reply }),
-    () => new Response("Too many reads", { status: 429, headers: { "retry-after": "3600" } }),
-  );
-  const client = new CairnClient(node.url, { platform: { fetch: limited } });
-  const request = await connect().prepare({ refund: { to: "limited" } });
-  expect((await client.submit(request, { timeoutMs: 3_000 })).warning).toContain("may have ended");
-  const later = await client.submit(await connect().prepare({ pay: { to: "limited" } }), { timeoutMs: 10_000 });
-  expect(later.status).toBe("irreversible");
+  const { id } = await node.client.submit(bytes);
+  await expect(client.submit(bytes)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN", details: { id } });
 });
 
 test("A request of version 1 of accounts waits, whatever the application's own query requestStatus answers", async () => {
@@ -366,39 +148,57 @@ test("A request of version 1 of accounts waits, whatever the application's own q
   }
 });
 
-test("A repeated request gets its result on a recovered chain, whose application counts other heights", async () => {
-  const recovered: Fetch = async (url, init) => {
-    const answer = await fetch(url, init);
-    if (!/genesis|requestStatus/.test(url)) return answer;
-    const json = await answer.json();
-    if (url.includes("genesis")) json.continues = { chainId: "a".repeat(64), applicationHeight: 1_000 };
-    else json.result.endHeight += 1_000;
-    return Response.json(json, { headers: { "cairn-chain": answer.headers.get("cairn-chain") } });
-  };
-  const refund = () => connect(ann, recovered).submit.refund({ to: "later" }, { idempotencyKey: "later" });
-  const { result } = await connect(bob).submit.approve({ request: (await refund()).waiting[0].request });
-  expect(await refund()).toMatchObject({ result });
+test.each([
+  ["withdrawn", ann, "withdrawApproval"],
+  ["declined", bob, "decline"],
+])("A repeated request that has been %s since is not done, and says why", async (status, signer, operation) => {
+  const [input, key] = [{ to: status }, { idempotencyKey: status }];
+  const [{ request }] = (await connect().submit.refund(input, key)).waiting;
+  await connect(signer).submit[operation]({ request });
+  await expect(connect().submit.refund(input, key)).rejects.toMatchObject({
+    code: "NOT_DONE",
+    details: { applicationCode: `REQUEST_${status.toUpperCase()}` },
+  });
+  expect(await connect().outcome({ refund: input }, key)).toMatchObject({
+    waiting: [{ request }],
+    ended: [{ status, request, operation: "refund" }],
+  });
 });
 
-test("A repeated request that has been withdrawn since is not done, and says why", async () => {
-  const app = node.client.for(payments, { signer: ann, onWarning: () => undefined });
-  const refund = () => app.submit.refund({ to: "withdrawn" }, { idempotencyKey: "withdrawn" });
-  const first = await refund();
-  await app.submit.withdrawApproval({ request: first.waiting[0].request });
-  expect(await refund()).toEqual({ ...first, warning: expect.stringContaining("its request was withdrawn") });
+test("A repetition needs neither a new block nor an old one, also after its approval", async () => {
+  const asked: string[] = [];
+  const noting: Fetch = (url, init) => (asked.push(new URL(url).pathname), fetch(url, init));
+  const refund = (through?: Fetch) =>
+    connect(ann, through).submit.refund({ to: "blockless" }, { idempotencyKey: "blockless" });
+  const { waiting, ...first } = await refund();
+  const { result, height } = await connect(bob).submit.approve({ request: waiting[0].request });
+  expect(await refund(noting)).toEqual({ ...first, result });
+  expect(asked.filter((path) => /transactions|blocks/.test(path))).toEqual(["/v1/transactions/batch"]);
+  expect((await node.client.blocks(height + 1, 100)).blocks.flatMap(({ transactions }) => transactions)).toEqual([]);
 });
 
-test("A repeated request whose receipt no node has is done only when it has stopped waiting", async () => {
-  const bare: Fetch = async (url, init) =>
-    /transactions\/\w{64}$/.test(url) ? answerError(404, "TRANSACTION_NOT_FOUND") : fetch(url, init);
-  const refund = (through?: Fetch, idempotencyKey = "gone") =>
-    connect(ann, through).submit.refund({ to: "gone" }, { idempotencyKey });
-  const { id, waiting } = await refund();
-  expect(await refund(bare)).toMatchObject({ id, waiting, result: { status: "waiting" } });
-  const joined = await refund(undefined, "joined");
-  expect(await refund(bare, "joined")).toMatchObject({ id: joined.id, waiting });
-  await connect(bob).submit.approve({ request: waiting[0].request });
-  await expect(refund(bare)).rejects.toMatchObject({ code: "ALREADY_DONE" });
+test("An attempt from before a reported failure never runs, and a later one does, also from an idle client", async () => {
+  const [input, key] = [{ to: "reopened" }, { idempotencyKey: "reopened" }];
+  let skippedMs = 0;
+  const idle = new CairnClient(node.url, { platform: { now: () => Date.now() + skippedMs } }).for(payments, {
+    signer: ann,
+  });
+  const held = await idle.prepare({ pay: input }, key);
+  await connect().submit.close({ to: "reopened", isClosed: true });
+  await expect(connect().submit.pay(input, key)).rejects.toMatchObject({ details: { applicationCode: "CLOSED" } });
+  await connect().submit.close({ to: "reopened", isClosed: false });
+  expect(await node.client.submit(held)).toMatchObject({ status: "rejected", applicationCode: "CLOSED" });
+  expect(await countPaid("reopened")).toBe(0);
+  skippedMs = 1_000;
+  expect((await idle.submit.pay(input, key)).result).toBe(1);
+});
+
+test("A call whose receipt its node lacks gets its result or its failure from the state", async () => {
+  const withoutReceipt = () => changeReplies(({ id, height, index }) => ({ id, status: "inChain", height, index }));
+  const pay = (to: string) => connect(ann, withoutReceipt()).submit.pay({ to }, { idempotencyKey: `bare ${to}` });
+  await connect().submit.close({ to: "closed", isClosed: true });
+  expect(await pay("open")).toMatchObject({ result: 1 });
+  await expect(pay("closed")).rejects.toMatchObject({ code: "NOT_DONE", details: { applicationCode: "CLOSED" } });
 });
 
 test("A repetition gets the first outcome although the node refuses its account by now", async () => {
@@ -408,19 +208,8 @@ test("A repetition gets the first outcome although the node refuses its account 
   const first = await pay("role", "role");
   await admin.submit.setRoles({ account: "north/carl", roles: [] });
   expect(await pay("role", "role")).toEqual(first);
-  for (const refused of [() => pay("other", "role"), () => pay("role", "other")])
-    await expect(refused()).rejects.toMatchObject({ details: { applicationCode: "NO_RIGHT" } });
-});
-
-test("A repetition whose first block is pruned says that it is done, and where", async () => {
-  const pay = (through?: Fetch) => connect(ann, through).submit.pay({ to: "pruned" }, { idempotencyKey: "pruned" });
-  const { id, height } = await pay();
-  const pruned: Fetch = async (url, init) =>
-    url.endsWith(id) ? answerError(404, "TRANSACTION_NOT_FOUND") : fetch(url, init);
-  await expect(pay(pruned)).rejects.toMatchObject({ code: "ALREADY_DONE", details: { id, height } });
-  const prepared = await connect().prepare({ pay: { to: "pruned" } }, { idempotencyKey: "pruned" });
-  const outcomes = await new CairnClient(node.url, { platform: { fetch: pruned } }).submitMany([prepared]);
-  expect(outcomes).toMatchObject([{ status: "irreversible", id, height }]);
+  await expect(pay("other", "role")).rejects.toMatchObject({ details: { usedBy: { id: first.id } } });
+  await expect(pay("role", "other")).rejects.toMatchObject({ details: { applicationCode: "NO_RIGHT" } });
 });
 
 test("A repetition is not reported as failed when no node tells of the first transaction", async () => {
@@ -468,58 +257,6 @@ test("A refused repetition is not reported as failed when the query of its key i
   await expect(pay(shut)).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
 });
 
-test.each([
-  ["is refused", () => answerError(403, "FORBIDDEN")],
-  ["reaches no node", () => answerError(502, "BAD_GATEWAY")],
-])(
-  "A call that has failed in a block keeps its failure, with a warning, if the query of its key %s",
-  async (to, query) => {
-    const error = { code: "TRANSACTION_FAILED", message: "FULL: no" };
-    let skippedMs = 0;
-    const failing = changeReplies(
-      ({ id }) => ({ id, status: "rejected", height: 1, index: 0, error }),
-      () => ((skippedMs += 4_000), query()),
-    );
-    const client = new CairnClient(node.url, { platform: { fetch: failing, now: () => Date.now() + skippedMs } });
-    expect(await client.for(payments, { signer: ann }).outcome({ pay: { to } }, { idempotencyKey: to })).toMatchObject({
-      status: "rejected",
-      applicationCode: "FULL",
-      warning: expect.stringContaining("it may have run"),
-    });
-    expect(skippedMs).toBeLessThanOrEqual(12_000);
-  },
-);
-
-test("A call whose receipt no node has counts as done only if its key says so", async () => {
-  const withoutReceipt = () => changeReplies(({ id, height, index }) => ({ id, status: "inChain", height, index }));
-  const pay = (to: string) => connect(ann, withoutReceipt()).submit.pay({ to }, { idempotencyKey: "bare" });
-  const first = await pay("bare");
-  expect(await pay("bare")).toMatchObject({ id: first.id, result: 1 });
-  await expect(pay("never")).rejects.toMatchObject({ code: "OUTCOME_UNKNOWN" });
-});
-
-test.each([
-  ["answers", undefined],
-  ["is missing", (url: string) => (url.includes("linearizable=true") ? answerError(503, "NO_QUORUM") : undefined)],
-])(
-  "A transaction that has used its key keeps its outcome when no node has its receipt, and a quorum %s",
-  async (to, query) => {
-    const prepared = await connect().prepare({ pay: { to } }, { idempotencyKey: to });
-    const { id, height, index } = await node.client.submit(prepared);
-    const dropReceipt = changeReplies(({ receipt: _, ...reply }) => ({ ...reply, status: "inChain" }), query);
-    const bare: Fetch = async (url, init) =>
-      /transactions\/\w{64}$/.test(url) ? answerError(404, "TRANSACTION_NOT_FOUND") : dropReceipt(url, init);
-    const client = new CairnClient(node.url, { platform: { fetch: bare } });
-    const outcomes = [await client.submit(prepared), ...(await client.submitMany([prepared]))];
-    for (const outcome of outcomes) expect(outcome).toMatchObject({ status: "irreversible", id, height, index });
-    const app = client.for(payments, { signer: ann, onWarning: () => undefined });
-    await expect(app.submit.pay({ to }, { idempotencyKey: `new ${to}` })).rejects.toMatchObject({
-      code: "ALREADY_DONE",
-      message: expect.stringMatching(query ? /no node has told$/ : /may not have run$/),
-    });
-  },
-);
-
 test("The keyed calls of a batch keep their outcomes when another one waits until the caller gives up", async () => {
   const prepare = (to: string) => connect().prepare({ pay: { to } }, { idempotencyKey: "early" });
   const { id } = await node.client.submit(await prepare("early"));
@@ -536,7 +273,7 @@ test("The keyed calls of a batch keep their outcomes when another one waits unti
   const client = new CairnClient(node.url, { platform: { fetch: holdLast } });
   expect(await client.submitMany(batch, { signal: giveUp.signal })).toMatchObject([
     { status: "irreversible", id },
-    { status: "rejected", usedBy: { id } },
+    { status: "invalid", usedBy: { id } },
     { status: "unknown" },
   ]);
 });
@@ -546,23 +283,6 @@ test("A call without a key whose receipt no node has is not reported as done", a
   await expect(connect(ann, withoutReceipt).submit.pay({ to: "bare" })).rejects.toMatchObject({
     code: "OUTCOME_UNKNOWN",
   });
-});
-
-test.each([
-  ["refuses", { status: "invalid", error: { code: "UNKNOWN_OPERATION", message: "no keys" } }],
-  ["fails", { status: "rejected", height: 1, index: 0, error: { code: "TRANSACTION_FAILED", message: "FULL: no" } }],
-])("A repetition that code without keys %s is not reported as failed", async (_, reply) => {
-  const keyless = changeReplies(
-    ({ id }) => ({ id, ...reply }),
-    () => answerError(404, "UNKNOWN_QUERY"),
-  );
-  const app = connect(ann, keyless);
-  const pay = () => app.submit.pay({ to: "back" }, { idempotencyKey: "back" });
-  await expect(pay()).rejects.toMatchObject({
-    code: "OUTCOME_UNKNOWN",
-    message: expect.stringContaining("no idempotency keys"),
-  });
-  await expect(pay()).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
 });
 
 test.each([
@@ -580,16 +300,6 @@ test.each([
   };
   expect(await connect(ann, breaking).submit.pay({ to: "lost" }, options)).toEqual(first);
   expect(submissions).toBe(2);
-});
-
-test("A key among the options of a read gets a warning, and one of a call gets none", async () => {
-  const warn = vi.spyOn(console, "warn").mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
-  const [app, pay, key] = [connect(), { pay: { to: "warn" } }, { idempotencyKey: "warn" }];
-  await Promise.all([app.dryRun(pay, key), app.prepare(pay, key), app.outcome(pay, key)]);
-  expect(warn).not.toHaveBeenCalled();
-  await app.query.paid({ to: "warn" }, key as never);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining("idempotencyKey has no effect here")]]);
 });
 
 test("prepare and cairn call end at their deadlines while the signer does not answer", async () => {
@@ -617,8 +327,14 @@ test("A key that cannot protect a call is refused before anything is sent", asyn
     { put: { key: "a", value: "" } },
   ];
   const refusals = [
-    [() => app.submit.work({}, key), /add \.idempotencyKeys\(\)/],
-    [() => app.prepare({ work: {} }, key), /add \.idempotencyKeys\(\)/],
+    [() => app.submit.work({}, "order 7"), /must be an object/],
+    [() => app.submit.work({}, 7), /must be an object/],
+    [() => app.submit.work({}, { headers: { "Idempotency-Key": "a" } }), /^headers: a call has no such option/],
+    [() => app.prepare({ work: {} }, { key: "a" }), /^key: a call has no such option/],
+    [() => app.outcome({ work: {} }, { signer: bob }), /^signer: a call has no such option/],
+    [() => client.for(plain, { signer: ann, ...key }).submit.work({}), /no effect here/],
+    [async () => new CairnClient(other.url, key), /no effect here/],
+    [() => app.query.any({}, key), /no effect here/],
     [() => client.for(plain).submit.work({}, key), /has to be signed/],
     [() => client.for("kv", { signer: ann }).outcome(put, key), /built-in application has none/],
     [() => client.submit(put, key), /client\.for/],
@@ -630,6 +346,9 @@ test("A key that cannot protect a call is refused before anything is sent", asyn
   for (const [call, message] of refusals)
     await expect(call()).rejects.toMatchObject({ code: "INVALID_ARGUMENT", message: expect.stringMatching(message) });
   expect(sent).toEqual([]);
+  const [first, again] = [await app.submit.work({}, key), await app.submit.work({}, key)];
+  expect(again).toEqual(first);
+  expect(await Promise.all([{}, {}].map(app.submit.work))).toHaveLength(2);
 });
 
 test("cairn call prints the first outcome again, and fails for another input", async () => {

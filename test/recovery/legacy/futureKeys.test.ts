@@ -1,7 +1,8 @@
 /** Idempotency keys through a reset of the time. */
 import { expect, test } from "vitest";
 import { fromBinaryString, toBinaryString, utf8 } from "../../../base/bytes.ts";
-import { findUse, toWeekKey, WEEK_MS } from "../../../src/application/idempotency/usedKeys.ts";
+import { WEEK_MS } from "../../../chain/legacy/libraryKeys.ts";
+import { findUse, toWeekKey } from "../../../src/application/legacy/usedKeys.ts";
 import { encodeKeyParts } from "../../../src/application/key.ts";
 import { findEarlyLapse, moveFutureKeys } from "../../../src/recovery/legacy/futureKeys.ts";
 

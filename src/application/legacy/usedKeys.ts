@@ -1,11 +1,12 @@
 /**
- * Keeps the idempotency keys that successful transactions have used. A key counts in the week of its use and in the
- * next, so a whole week of keys lapses at once, and no index is needed to remove them. State keys:
+ * Keeps the idempotency keys that successful transactions have used under rules before version 9. A key counts in the week
+ * of its use and in the next, so a whole week of keys lapses at once, and no index is needed to remove them. State keys:
  *
  * PREFIX WEEK: marks that the removal of this week's keys is scheduled
  * PREFIX WEEK OWNER KEY: the {@link KeyUse}
  */
 import type { ExecutionContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { USED_KEYS_PREFIX, WEEK_MS } from "../../../chain/legacy/libraryKeys.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { Piece, type PieceCall, trySchedulePiece } from "../jobs/pieces.ts";
 import { encodePayload } from "../json.ts";
@@ -21,16 +22,13 @@ import {
   type KeyUse,
   REPEATED_CALL,
   toCanonicalText,
-} from "./keyedCalls.ts";
+} from "../../../chain/outcomes/keyedCalls.ts";
 
-/** The prefix has the form of an index's counter, which isolated code may write under all rules, and which no reader lists. */
-export const USED_KEYS_PREFIX = "cairnIdempotency#keys\0";
 /** Name of the scheduled call that removes lapsed keys. */
 export const REMOVE_KEYS_OPERATION = "cairn.removeKeys";
 /** The party whose share of the scheduled calls the removal uses, so that it takes nothing from a caller's. */
 export const REMOVAL_PARTY = "cairn/keys";
 
-export const WEEK_MS = 7 * 86_400_000;
 /** Number of lapsed keys that a call removes if nothing can be scheduled. It is above 1, so that they become fewer. */
 const REMOVALS_PER_CALL = 2;
 

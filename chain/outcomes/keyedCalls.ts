@@ -1,13 +1,16 @@
 /**
- * The form of a transaction with an idempotency key, which clients and applications share. The key is the last element
+ * The form of a transaction with an idempotency key, which clients and the chain share. The key is the last element
  * of the list of operations:
  *
  *     [{"pay": {"to": "ann"}}, {"cairn.idempotencyKey": "order 7"}]
  */
-import { type NamedValue, stringifySorted } from "../json.ts";
+import { CALL_RECORD_RULES } from "../versions.ts";
+import { type NamedValue, stringifySorted } from "./operationsJson.ts";
 
 /** Name of the element that has the key, and of the query that returns its {@link KeyUse}. */
 export const IDEMPOTENCY_KEY = "cairn.idempotencyKey";
+/** Name of the query that says what has become of an approval request. */
+export const REQUEST_QUERY = "cairn.request";
 /** Failure code of a transaction that repeats the operations of its key. */
 export const REPEATED_CALL = "IDEMPOTENCY_KEY_USED";
 /** Failure code of a transaction whose key was used for other operations. */
@@ -36,7 +39,7 @@ export function isValidKey(key: unknown): key is string {
 }
 
 export function describeMissingSupport(application: string): string {
-  return `${application} has no idempotency keys: add .idempotencyKeys() to its definition, and upgrade the chain's code`;
+  return `${application} has no idempotency keys under these rules: the producers have to vote for version ${CALL_RECORD_RULES}`;
 }
 
 /** Separates the key from the operations of a transaction; undefined if it has none. */
@@ -60,4 +63,12 @@ export function appendKey(json: unknown, key: string): unknown {
 /** Formats operations so that neither the order of fields nor the spelling of their JSON matters. */
 export function toCanonicalText(operations: readonly NamedValue[]): string {
   return stringifySorted(operations.map(({ name, value }) => [name, value]));
+}
+
+/** Says why a call may not run after the use of its key. The message begins with the failure's code. */
+export function describeUsedKey({ id, height, hash }: KeyUse, ownHash: string): string {
+  const first = `transaction ${id} at height ${height}`;
+  return hash === ownHash
+    ? `${REPEATED_CALL}: already done by ${first}`
+    : `${CONFLICTING_CALL}: ${first} has used this idempotency key with another input`;
 }

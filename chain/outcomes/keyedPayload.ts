@@ -1,0 +1,48 @@
+/** Separates an idempotency key from the payload that the application gets [O1]. */
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { sha256Hex } from "../../base/hash.ts";
+import { err, ok, type Result } from "../../base/result.ts";
+import type { ApplicationRefusal } from "../execution/application.ts";
+import { IDEMPOTENCY_KEY, isValidKey, KEY_RULE, toCanonicalText } from "./keyedCalls.ts";
+import { decodeJson, findNonJsonValueAt, readOperations } from "./operationsJson.ts";
+
+const OPENING_BRACE = 0x7b;
+/** The key's element with the comma before it, at the end of a payload. */
+const KEY_ELEMENT = /,\s*\{\s*"cairn\.idempotencyKey"\s*:\s*"(?:[^"\\]|\\.)*"\s*\}\s*\]\s*$/;
+/** Number of characters in which that element is sought. They suffice for a key that consists of escapes. */
+const KEY_ELEMENT_MAX_LENGTH = 4_096;
+const KEY_PLACE = `a transaction has one key, as its last element after the operations: {"${IDEMPOTENCY_KEY}": KEY}`;
+
+export interface KeyedPayload {
+  readonly author: string;
+  readonly key: string;
+  /** The payload without the key, in its own spelling. A single operation is not in a list. */
+  readonly payload: Uint8Array;
+  /** Hash of the operations, as in a `KeyUse`. */
+  readonly hash: string;
+}
+
+/** Returns undefined if a transaction has no key, and a refusal if its key cannot protect it. */
+export function readKeyedPayload(
+  payload: Uint8Array,
+  author: string | undefined,
+): Result<KeyedPayload, ApplicationRefusal> | undefined {
+  if (payload[0] === OPENING_BRACE) return undefined;
+  const json = decodeJson(payload);
+  const elements = readOperations(json);
+  const count = elements.ok ? elements.value.findIndex(({ name }) => name === IDEMPOTENCY_KEY) : -1;
+  if (!elements.ok || count < 0) return undefined;
+  const text = fromUtf8(payload) as string;
+  const [element] = KEY_ELEMENT.exec(text.slice(-KEY_ELEMENT_MAX_LENGTH)) ?? [];
+  const key = elements.value[count]?.value;
+  if (!isValidKey(key)) return err({ code: "INVALID_INPUT", message: `an idempotency key is ${KEY_RULE}` });
+  if (element === undefined || count < elements.value.length - 1)
+    return err({ code: "INVALID_INPUT", message: KEY_PLACE });
+  if (author === undefined)
+    return err({ code: "NOT_SIGNED", message: "an idempotency key needs a signed transaction" });
+  const lost = findNonJsonValueAt(json, 0);
+  if (lost !== undefined) return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON${lost}` });
+  const operations = text.slice(text.indexOf("[") + 1, -element.length);
+  const hash = sha256Hex(utf8(toCanonicalText(elements.value.slice(0, count))));
+  return ok({ author, key, payload: utf8(count === 1 ? operations : `[${operations}]`), hash });
+}
