@@ -168,10 +168,19 @@ test("A second key for an input that waits already is refused, since only one pa
   const { ask } = await start();
   const grant = (key: string) => ask("ann", "/calls/grant", { to: "twin", cents: 2 }, key);
   const { request } = await grant("twin 1");
-  const refusal = { http: 400, code: "REQUEST_EXISTS", request };
+  const refusal = { http: 400, code: "REQUEST_EXISTS", detail: expect.stringContaining(request) };
   expect(await grant("twin 2")).toMatchObject(refusal);
   await node.client.for("bank", { signer: keys.bob }).submit.approve({ request });
-  expect([await grant("twin 1"), await grant("twin 2")]).toMatchObject([{ http: 200 }, refusal]);
+  expect([await grant("twin 1"), await balanceOf("twin")]).toMatchObject([{ http: 200 }, 2]);
+});
+
+test("A call that the file of an earlier release has joined to a waiting request is refused as well", async () => {
+  const request = "a".repeat(64);
+  const receipt = { ok: true, events: [{ approvalGiven: { request, operation: "grant", account: "", missing: 1 } }] };
+  const submit = vi.spyOn(CairnClient.prototype, "submit").mockResolvedValueOnce({ status: "irreversible", receipt });
+  onTestFinished(() => submit.mockRestore());
+  const answer = await (await start()).ask("ann", "/calls/grant", { to: "joined", cents: 1 }, "joined");
+  expect(answer).toMatchObject({ http: 400, code: "REQUEST_EXISTS", request });
 });
 
 test("A query that throws is refused, so that its caller does not repeat it for ever", async () => {
