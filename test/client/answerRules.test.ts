@@ -9,20 +9,32 @@ const call = (start: number, given: Partial<Call>) => ({ ...CALL, start, end: st
 const read = (start: number, told: Read["told"]): Read => ({ ...CALL, entry: "read", start, end: start + 100, told });
 const act = (start: number, facts: Partial<Action> = {}): Action => ({ name: "", start, end: start + 100, ...facts });
 
-const RUN: Execution = { order: "a", size: 0, result: 1, id: "first", time: 0 };
+const RUN: Execution = { order: "a", size: 0, result: 1, id: "first", height: 5, time: 0 };
 const DONE = call(0, { told: "done", id: "first", result: 1, height: 5 });
+const COPY = { ...DONE, entry: "nonce", key: "none", id: "copy" } as const;
 const TWICE = [RUN, { ...RUN, id: "second" }];
 const refuse = (given: Partial<Call> = {}) => call(1_000, { told: "not done", isOfApplication: true, ...given });
 const UNKNOWN = call(1_000, { told: "unknown", end: 21_000 });
 const RESENT = { ...DONE, end: 2_000, isResent: true };
-const PENDING = { ...UNKNOWN, message: "still pending" };
+const PENDING = { ...UNKNOWN, isPending: true };
 const UNINFORMED = { calls: [{ ...PENDING, informedAt: PENDING.start }], actions: [act(950)] };
 const JUMP = { name: "clock", jumpedTo: DAY_MS };
 const OPENING = { order: "request", opens: "a", id: "opening", height: 4 };
-const UNCONFIRMED = { ...OPENING, told: "waiting", warning: "its requests may have ended" };
+const DECLINE = call(0, {
+  told: "not done",
+  operation: "decline",
+  isOfApplication: true,
+  endsRequest: true,
+  key: "none",
+});
+const DECLINED = call(200, { ...OPENING, told: "ended", why: "REQUEST_DECLINED" });
+const VOTE = act(10, { name: "vote", end: 1_500, recordsFrom: 6 });
+const FULL = refuse({ id: "second", why: "FULL" });
+const GIVEN_UP = call(0, { told: "unknown", id: "first", limitMs: 100 });
+const BARE_REPETITION = call(200, { told: "done", id: "first", height: 5, lacksResult: true });
 const BARE = { ...OPENING, told: "done", lacksResult: true } as const;
-const APPROVED = call(2_000, { told: "done", id: "first", lacksResult: true, approves: true });
-const UPGRADED = [act(0, { name: "upgrade" })];
+const APPROVED = call(2_000, { told: "done", id: "first", lacksResult: true, operation: "approve" });
+const UPGRADED = [VOTE, act(0, { name: "upgrade" })];
 const STARVED = [{ start: 0, end: 30_000 }];
 /** Calls of other orders that fail in a block every two seconds. */
 const PROGRESS = Array.from({ length: 12 }, (_, n) =>
@@ -35,16 +47,87 @@ test.each<[string, Partial<History>, string?]>([
   ["two executions", { calls: [DONE], executions: TWICE }, "is executed twice"],
   [
     "two after a jump of 6 days",
-    { calls: [DONE], executions: TWICE, actions: [act(0, { jumpedTo: 6 * DAY_MS })] },
+    { calls: [DONE], executions: TWICE, actions: [VOTE, act(0, { jumpedTo: 6 * DAY_MS })] },
     "is executed twice",
   ],
-  ["two after a jump of 7 days", { calls: [DONE], executions: TWICE, actions: [act(0, { jumpedTo: 7 * DAY_MS })] }],
+  [
+    "two after a jump of 7 days, of a key from before the vote",
+    { calls: [DONE], executions: TWICE, actions: [VOTE, act(0, { jumpedTo: 7 * DAY_MS })] },
+  ],
+  [
+    "two after a jump of 20 days, of a key that the chain has recorded",
+    { calls: [DONE], executions: TWICE, actions: [act(0, { jumpedTo: 20 * DAY_MS })] },
+    "is executed twice",
+  ],
+  [
+    "a repetition without its result",
+    { calls: [DONE, BARE_REPETITION], executions: [RUN] },
+    "is told done without its result",
+  ],
+  ["the same for a key from before the vote", { calls: [DONE, BARE_REPETITION], executions: [RUN], actions: [VOTE] }],
+  [
+    "the same for a call that began before the vote, and ran in its first block",
+    { calls: [DONE, BARE_REPETITION], executions: [RUN], actions: [{ ...VOTE, recordsFrom: 5 }] },
+    "is told done without its result",
+  ],
+  [
+    "a repetition at another height",
+    { calls: [DONE, { ...DONE, start: 200, end: 300, height: 6 }], executions: [RUN] },
+    "is told another height",
+  ],
+  [
+    "a refusal of another input than the one that was done",
+    { calls: [DONE, refuse({ size: 1 })], executions: [RUN] },
+    "is not told of a conflict",
+  ],
+  [
+    "a conflict with the input that was done",
+    { calls: [DONE, refuse({ size: 1, told: "conflict" })], executions: [RUN] },
+  ],
+  [
+    "a conflict with an input that has failed",
+    { calls: [refuse(), refuse({ size: 1, told: "conflict" })] },
+    "is told of a conflict that there is not",
+  ],
+  [
+    "an attempt that runs after a later one has failed",
+    { calls: [GIVEN_UP, FULL], executions: [RUN] },
+    "is told of a failure, but an earlier attempt was executed",
+  ],
+  ["the same of an attempt without a mark", { calls: [{ ...GIVEN_UP, entry: "http" }, FULL], executions: [RUN] }],
+  [
+    "a call with a key that gives up early during a fault",
+    { calls: [call(1_000, { told: "unknown" })], actions: [act(950)] },
+    "ends unknown before its time limit",
+  ],
+  [
+    "an unknown outcome of a key that was done, while a limit is lowered",
+    { calls: [DONE, UNKNOWN], executions: [RUN], actions: [act(18_000, { lowered: "expiryAheadMs" })] },
+    "is not told the outcome that its key has",
+  ],
+  [
+    "an unknown outcome beside a broken relay",
+    { calls: [{ ...UNKNOWN, isDirect: true }], actions: [act(18_000, { name: "disconnect" })] },
+    "ends unknown without a fault",
+  ],
+  ["a request that is told of its decline", { calls: [DECLINE, DECLINED] }],
+  [
+    "a request that waits after its decline",
+    { calls: [DECLINE, call(200, { ...OPENING, told: "waiting" })] },
+    "is told waiting, but its request has ended",
+  ],
+  ["a decline that nobody has made", { calls: [DECLINED] }, "is told that its request has ended, without a cause"],
+  [
+    "a decline of a request that was executed",
+    { calls: [DECLINE, DONE, DECLINED], executions: [RUN] },
+    "is told that its request has ended, but it was executed",
+  ],
   [
     "a gateway's refusal of a done call whose key has ended",
     {
       calls: [{ ...DONE, entry: "gateway" }, refuse({ entry: "gateway", isRefusable: true })],
       executions: [RUN],
-      actions: [act(200, { jumpedTo: 20 * DAY_MS })],
+      actions: [VOTE, act(200, { jumpedTo: 20 * DAY_MS })],
     },
   ],
   [
@@ -88,7 +171,7 @@ test.each<[string, Partial<History>, string?]>([
   ],
   [
     "a repeated approval that no other code can have made void",
-    { calls: [call(0, { told: "unknown" }), APPROVED], actions: [act(0)] },
+    { calls: [call(0, { told: "unknown" }), APPROVED], actions: [VOTE] },
     "is told done, but was never executed",
   ],
   [
@@ -98,7 +181,13 @@ test.each<[string, Partial<History>, string?]>([
   ],
   [
     "a repeated order whose first transaction has failed",
-    { calls: [refuse({ id: "first" }), { ...APPROVED, approves: false }], actions: UPGRADED },
+    { calls: [refuse({ id: "first" }), { ...APPROVED, operation: "place" }], actions: UPGRADED },
+    "is told done, but was never executed",
+  ],
+  ["a nonce that is signed again after a recovery", { calls: [{ ...COPY, chainId: "old" }], executions: [RUN] }],
+  [
+    "a success under another id on the same chain",
+    { calls: [COPY], executions: [RUN] },
     "is told done, but was never executed",
   ],
   ["another result", { calls: [DONE], executions: [{ ...RUN, result: 2 }] }, "is told another result"],
@@ -128,7 +217,7 @@ test.each<[string, Partial<History>, string?]>([
   [
     "a key in a header",
     { calls: [{ ...DONE, key: "header" }], executions: [RUN] },
-    "has an ignored key, and no warning",
+    "has an ignored key, and is not refused",
   ],
   ["a late answer", { calls: [{ ...DONE, end: 23_000 }], executions: [RUN] }, "outlasts its time limit"],
   ["an unknown outcome during a fault", { calls: [UNKNOWN], actions: [act(18_000)] }],
@@ -168,16 +257,7 @@ test.each<[string, Partial<History>, string?]>([
     "is told waiting, but its request was executed",
   ],
   [
-    "a request whose status no node tells on a healthy chain",
-    { calls: [call(0, UNCONFIRMED)] },
-    "is not told its request's status, without a fault",
-  ],
-  [
-    "a request whose status no node tells during a fault",
-    { calls: [DONE, call(200, UNCONFIRMED)], executions: [RUN], actions: [{ name: "kill", start: 150, end: 400 }] },
-  ],
-  [
-    "a request that waits after its approval during a fault, without a warning",
+    "a request that waits after its approval during a fault",
     {
       calls: [DONE, call(200, { ...OPENING, told: "waiting" })],
       executions: [RUN],
@@ -195,8 +275,9 @@ test.each<[string, Partial<History>, string?]>([
     "is told waiting, but its request was executed",
   ],
   [
-    "a new request in an early block of a recovered chain",
+    "a new request after a recovery, although its key has a record",
     { calls: [DONE, call(200, { ...OPENING, id: "new", told: "waiting" })], executions: [RUN], actions: recover(5) },
+    "is told waiting, but its request was executed",
   ],
   [
     "a request that lacks its result, although nothing has happened since it was opened",
@@ -210,6 +291,7 @@ test.each<[string, Partial<History>, string?]>([
       executions: [RUN],
       actions: recover(5),
     },
+    "is told done without its result",
   ],
   [
     "a request that is done after its approval",
@@ -238,13 +320,6 @@ test.each<[string, Partial<History>, string?]>([
     "expired bytes whose copy was executed",
     { calls: [refuse({ id: "first", why: "TRANSACTION_EXPIRED" }), RESENT], executions: [RUN] },
     "is told not done, but was executed",
-  ],
-  [
-    "expired bytes whose refusal warns that a copy may have run",
-    {
-      calls: [refuse({ id: "first", why: "TRANSACTION_EXPIRED", warning: "it may have run" }), RESENT],
-      executions: [RUN],
-    },
   ],
   ["a new client that has lost the answer with a short limit", { ...UNINFORMED, hasShortExpiry: true }],
   ["a new client that has lost an answer, and then waits for a block", UNINFORMED, "ends unknown without a fault"],

@@ -5,22 +5,22 @@ import { drawPlan, listPlannedPairs, listPossiblePairs } from "../soak/answers/p
 import { soak } from "../soak/soak.ts";
 
 /** One seed has isolated code and idempotency keys, and the other the key-value application and proven reads. */
-const GATE_SEEDS = [3247, 1725];
+const GATE_SEEDS = [57509, 1725];
 const RELEASE_RUNS = 36;
 
 test("The gate's seeds draw the actions after which an answer is hardest to give", () => {
   const plans = GATE_SEEDS.map(drawPlan);
   expect(plans.map(({ application }) => application)).toEqual(["orders", "kv"]);
   expect(plans.flatMap(({ steps }) => steps.map(({ action }) => action))).toEqual(
-    expect.arrayContaining(["upgrade", "go-back", "disconnect", "signer", "recover", "reset-time"]),
+    expect.arrayContaining(["vote", "go-back", "lower-limit", "disconnect", "signer", "recover", "reset-time"]),
   );
 });
 
 test("The release check draws every pair of an entry point and an action, at whichever seed it begins", () => {
-  // The actions that come in turn repeat after 5 × 13 × 16 seeds.
-  const pairs = Array.from({ length: 1_040 + RELEASE_RUNS }, (_, seed) => listPlannedPairs(drawPlan(seed)));
+  // The actions that come in turn repeat after 630 seeds, the least common multiple of 5 × 7 and 18.
+  const pairs = Array.from({ length: 630 + RELEASE_RUNS }, (_, seed) => listPlannedPairs(drawPlan(seed)));
   const possible = listPossiblePairs();
-  for (let first = 0; first < 1_040; first++) {
+  for (let first = 0; first < 630; first++) {
     const drawn = new Set(pairs.slice(first, first + RELEASE_RUNS).flat());
     expect(possible.filter((pair) => !drawn.has(pair))).toEqual([]);
   }

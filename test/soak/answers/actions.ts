@@ -5,10 +5,12 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { CALL_RECORD_RULES } from "../../../chain/versions.ts";
 import { type NodeProcess, poll } from "../../../tools/network/processes.ts";
 import type { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
 import type { Callers } from "./callers.ts";
 import { type Chain, type ChainPlan, SIGNERS, STEP_MS } from "./chain.ts";
+import { restartGateway } from "./gateway.ts";
 import type { ActionFacts } from "./history.ts";
 import { type Code, packOrders } from "./orders.ts";
 import { RELAY_FAULTS } from "./relay.ts";
@@ -32,6 +34,8 @@ interface ActionRow {
 const WHOLE_CHAIN = ["processes", "proposals"] as const;
 const [OWN_CODE, FOLLOWER] = [{ application: "orders" }, { hasFollower: true }] as const;
 const DAY_MS = 86_400_000;
+/** The lowest lifetime of a transaction that a proposal can set, and a size of blocks that a burst exceeds. */
+const LOWERED_LIMITS = { expiryAheadMs: 40_000, blockTransactions: 10 };
 
 export const ACTIONS = {
   kill: { uses: ["processes"], run: (scene) => restart(scene, "SIGKILL") },
@@ -42,6 +46,8 @@ export const ACTIONS = {
   upgrade: { uses: ["proposals"], needs: OWN_CODE, run: upgradeInput },
   "go-back": { uses: ["proposals"], needs: OWN_CODE, run: goBack },
   migration: { uses: ["proposals"], needs: OWN_CODE, run: migrate },
+  vote: { uses: ["proposals"], needs: { ...OWN_CODE, rules: CALL_RECORD_RULES - 1 }, run: vote },
+  "lower-limit": { uses: ["proposals"], run: lowerLimit },
   "rotate-key": { uses: WHOLE_CHAIN, run: rotateKey },
   clock: { uses: WHOLE_CHAIN, run: jumpAhead },
   prune: { uses: WHOLE_CHAIN, needs: { hasShortExpiry: true }, run: prune },
@@ -115,9 +121,31 @@ async function changeCode(scene: Scene, code: Code): Promise<ActionFacts> {
   return { detail: `${code.variant}, version ${code.version}` };
 }
 
-async function fetchCodeHash({ url }: NodeProcess): Promise<string> {
-  const { terms } = (await (await fetchAsOwner(`${url}/v1/producers`)).json()) as { terms: { code: string } };
-  return terms.code;
+const fetchJson = async ({ url }: NodeProcess, path: string) => (await fetchAsOwner(`${url}/v1/${path}`)).json();
+const fetchCodeHash = async (node: NodeProcess): Promise<string> => (await fetchJson(node, "producers")).terms.code;
+
+/** Moves the chain to the rules that record calls, while callers make and repeat calls without a pause. */
+async function vote(scene: Scene): Promise<ActionFacts> {
+  const { chain, callers } = scene;
+  if (chain.rules >= CALL_RECORD_RULES) return lowerLimit(scene);
+  const isInForce = async (node: NodeProcess) => (await fetchJson(node, "producers")).versions.rules > chain.rules;
+  await callers.makeTwinCallsDuring(decide(scene, ["propose", "--upgrade"], isInForce));
+  chain.rules = CALL_RECORD_RULES;
+  const { continues } = JSON.parse(readFileSync(join(chain.dir, chain.genesis), "utf8"));
+  const fetchProducers = () => fetchJson(chain.producers[0], "producers").catch(() => undefined);
+  const { activeFrom } = await poll("the block of the vote", STEP_MS, fetchProducers, 500);
+  return { recordsFrom: (continues?.applicationHeight ?? 0) + activeFrom };
+}
+
+/** Shortens the lifetime of transactions, so that stored ones expire too late. If it is short already, shrinks the blocks. */
+async function lowerLimit(scene: Scene): Promise<ActionFacts> {
+  const { chain } = scene;
+  const name = chain.expiryAheadMs > LOWERED_LIMITS.expiryAheadMs ? "expiryAheadMs" : "blockTransactions";
+  const value = LOWERED_LIMITS[name];
+  if (name === "expiryAheadMs") chain.expiryAheadMs = value;
+  const isInForce = async (node: NodeProcess) => (await fetchJson(node, "producers")).limits[name] === value;
+  await decide(scene, ["propose", "--limit", `${name}=${value}`], isInForce);
+  return { lowered: name };
 }
 
 function upgradeInput(scene: Scene): Promise<ActionFacts> {
@@ -176,12 +204,15 @@ async function jumpAhead({ chain, random }: Scene): Promise<ActionFacts> {
   return { jumpedTo: Date.now() + days * DAY_MS, detail: `${days} days` };
 }
 
-/** Lets all nodes delete the blocks so far. They keep 512 in any case, so each block gets one transaction. */
-async function prune({ chain }: Scene): Promise<ActionFacts> {
+/** Lets some or all nodes delete the blocks so far. They keep 512 in any case, so each block gets one transaction. */
+async function prune({ chain, random }: Scene): Promise<ActionFacts> {
   // Blocks leave the duplicate window only as the chain's time passes.
   if (chain.aheadUntil > Date.now()) return { detail: "nothing can be pruned" };
   await chain.stopAll();
-  chain.settings = ["storage.keepBlocks=2", "storage.snapshotSeconds=10", "production.blockTransactions=1"];
+  const pruned = random.shuffled(chain.nodes).slice(0, random.integer(1, chain.nodes.length));
+  const pruning = ["storage.keepBlocks=2", "storage.snapshotSeconds=10"];
+  for (const node of chain.nodes)
+    chain.settings.set(node, ["production.blockTransactions=1", ...(pruned.includes(node) ? pruning : [])]);
   await Promise.all(chain.nodes.map((node) => chain.start(node)));
   await chain.awaitReady();
   const [first] = chain.producers;
@@ -196,10 +227,10 @@ async function prune({ chain }: Scene): Promise<ActionFacts> {
   const isPruned = async () => {
     const count = (await first.fetchStatus()).irreversible.height < height + 540 ? 30 : 1;
     await Promise.allSettled(Array.from({ length: count }, write));
-    return (await Promise.all(chain.nodes.map(isGone))).every(Boolean) || undefined;
+    return (await Promise.all(pruned.map(isGone))).every(Boolean) || undefined;
   };
   await poll("the pruning", 3 * STEP_MS, isPruned, 500);
-  return { hasPruned: true, detail: `block ${height}` };
+  return { hasPruned: true, detail: `block ${height} at ${pruned.map(({ node }) => node.name).join(", ")}` };
 }
 
 /** Replaces the follower's data by a snapshot or a backup that is some seconds old. */
@@ -268,6 +299,7 @@ async function recover({ chain, now }: Scene, survivor: NodeProcess, resetsTime:
   for (const node of chain.nodes) await chain.replaceDirectory(node);
   chain.genesis = `${out}/genesis.json`;
   await chain.joinAndStart("--vote-record", "first");
+  if (chain.plan.application !== "kv") await restartGateway(chain);
   // The new chain's time stands still until the unsigned transactions of the old one have expired.
   const lead = time > Date.now() && !isDaysAhead(time) && { jumpedTo: time };
   chain.aheadUntil = time;

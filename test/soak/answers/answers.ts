@@ -25,6 +25,8 @@ const CALL_EVERY_MS = { busy: 250, quiet: 1_500 };
 const BUSY_MS = 2_500;
 /** Chance of a burst after an action. A call of isolated code costs much more than a `put`. */
 const BURST_CHANCE = { kv: 1, orders: 0.25 };
+/** Chance of a mass repetition after an action. One follows the last action in any case. */
+const MASS_REPETITION_CHANCE = 0.3;
 const FAILED_RUNS = join(PACKAGE, ".cache", "answers");
 
 export async function checkAnswers({ seed, times, parallel, checkout, dir, note }: SoakOptions): Promise<SoakReport> {
@@ -119,6 +121,7 @@ async function play(chain: Chain, plan: Plan, seed: number, history: History): P
         if (result.status === "rejected") throw result.reason;
       await sleep(index === steps.length - 1 ? 8_000 : random.pick([1_000, 6_000, 14_000]));
       await callers.makeRareCall();
+      if (index === steps.length - 1 || random.chance(MASS_REPETITION_CHANCE)) await callers.repeatSuccesses();
       if (random.chance(BURST_CHANCE[plan.application])) await callers.makeBurst();
     }
     callers.repeatJournal();

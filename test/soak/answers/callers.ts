@@ -1,11 +1,11 @@
 /** Draws the calls and reads of a run, and records their answers. */
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { GENESIS_DEFAULTS, ISOLATED_EXPIRY_AHEAD_MS } from "../../../chain/constants.ts";
+import { CALL_RECORD_RULES } from "../../../chain/versions.ts";
 import type { CairnClient, ClientError, PreparedTransaction, Signer } from "../../../src/client/index.ts";
 import type { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
 import { Batch } from "./batch.ts";
-import { type Chain, SHORT_EXPIRY_MS, type SignerName, SIGNERS } from "./chain.ts";
+import { type Chain, type SignerName, SIGNERS } from "./chain.ts";
 import { computeLongestMs, PATIENCE_MS } from "./checkHistory.ts";
 import { ENTRIES, type EntryName, type OwnFields, readError, type ReadName, READS, type Request } from "./entries.ts";
 import type { Answer, Call, History, Read } from "./history.ts";
@@ -26,6 +26,11 @@ const DEFAULT_LIMIT_MS = 60_000;
 const BATCH_SIZES = [1, 2, 4, 8];
 /** A burst ends after these rounds of each caller, or after this time. */
 const BURST = { callers: 3, rounds: { kv: 60, orders: 4 }, ms: 5_000 };
+/** Number of calls in a mass repetition, and the share of them that goes through the gateway. */
+const MASS_REPETITION = { calls: 150, gatewayShare: 0.1 };
+const TWINS_EVERY_MS = 100;
+/** The ways in which a request that waits goes on. An entry that is listed twice is drawn twice as often. */
+const FATES = ["approve", "approve", "approve", "approve", "decline", "decline", "withdrawApproval", "wait"] as const;
 
 interface Order {
   readonly name: string;
@@ -57,6 +62,8 @@ interface Terms extends Pick<Call, "limitMs" | "limitedBy"> {
 
 const isRead = (entry: string): entry is ReadName => READS.includes(entry as ReadName);
 const isOfLibrary = (entry: EntryName): boolean => !/^(?:command|http|gateway)$/.test(entry);
+/** A gateway has another route for approvals. */
+const canCall = (entry: EntryName, { operation }: Order): boolean => entry !== "gateway" || operation !== "approve";
 
 export class Callers {
   readonly #chain: Chain;
@@ -153,7 +160,7 @@ export class Callers {
     if (calls[index].start - calls[index].preparedAt! > PROMPT_MS) calls.splice(index, 1);
   }
 
-  #chooseNonce(lifetimeMs = 0.8 * this.#expiryAheadMs): Partial<Order> {
+  #chooseNonce(lifetimeMs = 0.8 * this.#chain.expiryAheadMs): Partial<Order> {
     const [nonce, expiresAt] = [randomBytes(16).toString("hex"), Date.now() + lifetimeMs];
     return { key: "none", own: { nonce, expiresAt, informedAt: this.#now() } };
   }
@@ -174,6 +181,33 @@ export class Callers {
       await Promise.all(
         Array.from({ length: this.#random.integer(1, BURST.callers) }, () => work(this.#connect([url], true))),
       );
+  }
+
+  /** A back end repeats, all at once and at one node, the calls with a key that have succeeded. */
+  async repeatSuccesses(): Promise<void> {
+    const random = this.#random;
+    const successes = this.#history.calls.filter(({ told }) => told === "done" || told === "waiting");
+    const names = new Set(successes.map(({ order }) => order));
+    const orders = random.shuffled(this.#orders.filter(({ name, key }) => key === "signed" && names.has(name)));
+    const terms = { connection: this.#connect([random.pick(this.#chain.nodes).url]), limitMs: LONG_LIMIT_MS };
+    const repeat = (_: unknown, index: number) => {
+      const order = orders[index % orders.length];
+      const isOfGateway = canCall("gateway", order) && random.chance(MASS_REPETITION.gatewayShare);
+      return this.#call(isOfGateway ? "gateway" : random.pick(["submit", "outcome"] as const), order, terms);
+    };
+    if (orders.length > 0) await Promise.all(Array.from({ length: MASS_REPETITION.calls }, repeat));
+  }
+
+  /** Until an action ends, two back ends at a time make the same call, and a third opens a request now and then. */
+  async makeTwinCallsDuring(action: Promise<void>): Promise<void> {
+    const ended = action.then(() => true);
+    for (let hasEnded = false; !hasEnded;) {
+      const order = this.#createOrder({ key: "signed" }, "place");
+      const twins = Promise.all([this.#call("submit", order), this.#call("outcome", order), sleep(TWINS_EVERY_MS)]);
+      this.#track(twins);
+      if (this.#random.chance(0.1)) this.begin("approval");
+      hasEnded = await Promise.race([ended, twins.then(() => false)]);
+    }
   }
 
   async awaitAnswers(): Promise<void> {
@@ -202,18 +236,9 @@ export class Callers {
 
   /** The limit of a call without `timeoutMs`. Where the default is minutes long, its caller gives up before. */
   get #withoutTimeout(): Omit<Terms, "connection"> {
-    return this.#expiryAheadMs > DEFAULT_LIMIT_MS
+    return this.#chain.firstExpiryAheadMs > DEFAULT_LIMIT_MS
       ? { limitMs: LONG_LIMIT_MS, limitedBy: "signal" }
       : { limitMs: DEFAULT_LIMIT_MS, limitedBy: "default" };
-  }
-
-  get #expiryAheadMs(): number {
-    const { hasShortExpiry, application } = this.#chain.plan;
-    return hasShortExpiry
-      ? SHORT_EXPIRY_MS
-      : application === "kv"
-        ? GENESIS_DEFAULTS.expiryAheadMs
-        : ISOLATED_EXPIRY_AHEAD_MS;
   }
 
   #drawTerms(entry: EntryName): Terms {
@@ -267,13 +292,10 @@ export class Callers {
   #drawOrder(entry: EntryName): Order {
     const random = this.#random;
     const canResend = entry === "prepare" || entry === "submitMany";
-    // A gateway has other routes and answers for approvals.
-    const isForeign = (operation: string): boolean =>
-      entry === "gateway" ? /^(?:grant|approve)$/.test(operation) : entry === "http" && operation === "grant";
-    const repeatable = this.#orders.filter(({ key, stored, own, operation }) =>
+    const repeatable = this.#orders.filter((order) =>
       entry === "nonce"
-        ? own !== undefined
-        : (key === "signed" && !isForeign(operation)) || (canResend && stored !== undefined),
+        ? order.own !== undefined
+        : (order.key === "signed" && canCall(entry, order)) || (canResend && order.stored !== undefined),
     );
     if (repeatable.length === 0 || random.chance(0.5)) {
       const misplaced = entry === "http" && random.chance(0.2) && ({ key: "header" } as const);
@@ -291,7 +313,7 @@ export class Callers {
 
   /**
    * Ann opens a request, with a key or from stored bytes. Bob approves it, which is the call that executes the order, or
-   * else he declines it.
+   * else it ends or keeps waiting. Then Ann makes her call again.
    */
   async #requestAndApprove(): Promise<void> {
     const approval = this.#createOrder({ signer: "bob", key: "none" }, "grant");
@@ -299,12 +321,19 @@ export class Callers {
     const key = this.#random.chance(0.7) ? "signed" : "none";
     const opening = { ...approval, name: `request for ${opens}`, opens, signer: "ann", key } as const;
     this.#orders.push(opening);
-    const { told, result } = await this.#call(key === "signed" ? "approval" : "prepare", opening);
+    const entry = key === "signed" ? "approval" : "prepare";
+    const { told, result } = await this.#call(entry, opening);
     if (told !== "waiting" || result === undefined) return;
     const input = { request: (result as { readonly request: string }).request };
-    if (this.#random.chance(0.15)) return this.#callAndRead("approval", { ...approval, operation: "decline", input });
-    this.#orders.push({ ...approval, operation: "approve", input, key: "signed" });
-    await this.#callAndRead("approval", this.#orders.at(-1)!);
+    const operation = this.#random.pick(FATES);
+    if (operation === "approve") {
+      this.#orders.push({ ...approval, operation, input, key: "signed" });
+      await this.#callAndRead("approval", this.#orders.at(-1)!);
+    } else if (operation !== "wait") {
+      const signer = operation === "decline" ? "bob" : "ann";
+      await this.#callAndRead("approval", { ...approval, operation, input, signer });
+    }
+    await this.#call(entry, opening);
   }
 
   async #callAndRead(entry: EntryName, order: Order, terms = this.#drawTerms(entry)): Promise<void> {
@@ -346,12 +375,12 @@ export class Callers {
       signer,
       key,
       opens,
-      approves: operation === "approve",
+      operation,
       ...limit,
       ...(choosesExpiry && { expiresInMs: 5_000 }),
     };
     const { informedAt } = resent ?? connection;
-    const codes = [...chain.codes];
+    const [codes, needsKeysOfCode] = [[...chain.codes], chain.rules < CALL_RECORD_RULES];
     const calledAt = this.#now();
     let [start, lacksSignature] = [calledAt, false];
     const store = async (prepare: () => Promise<PreparedTransaction>): Promise<PreparedTransaction> => {
@@ -381,9 +410,10 @@ export class Callers {
       informedAt: Math.min(informedAt, order.own?.informedAt ?? Infinity),
       isResent,
       isInBatch: batch.size > 1,
+      isDirect: entry !== "gateway" && chain.nodes.some(({ url }) => url === connection.urls[0]),
       lacksSignature,
       isRefusable: isOwnCode && (operation === "rush" || codes.some((code) => code.variant !== variant)),
-      meetsKeylessCode: key === "signed" && codes.some((code) => code.variant === "keyless"),
+      meetsKeylessCode: key === "signed" && needsKeysOfCode && codes.some((code) => code.variant === "keyless"),
     });
     if (answer.told === "done" && isOfLibrary(entry) && !isResent)
       connection.informedAt = Math.max(connection.informedAt, calledAt);

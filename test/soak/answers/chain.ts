@@ -2,6 +2,7 @@
 import { copyFileSync, existsSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { GENESIS_DEFAULTS, ISOLATED_EXPIRY_AHEAD_MS } from "../../../chain/constants.ts";
 import type { EngineName } from "../../../chain/genesis.ts";
 import type * as Client from "../../../src/client/index.ts";
 import { generateNodeKey, type NodeKey, writeNodeKey } from "../../../src/directory/keys.ts";
@@ -18,13 +19,15 @@ export interface ChainPlan {
   readonly hasFollower: boolean;
   /** True if transactions live for seconds only, so that nodes can prune within a run. */
   readonly hasShortExpiry: boolean;
+  /** The version of the rules in the genesis. */
+  readonly rules: number;
 }
 
 /** Ann and Bob are administrators of one organisation, and Cy has no account. */
 export const SIGNERS = ["ann", "bob", "cy"] as const;
 export type SignerName = (typeof SIGNERS)[number];
 
-export const SHORT_EXPIRY_MS = 10_000;
+const SHORT_EXPIRY_MS = 10_000;
 
 /** Time limit of an operator's step, ms. It is long enough for a busy machine. */
 export const STEP_MS = 120_000;
@@ -51,7 +54,13 @@ export class Chain extends NetworkProcesses {
   /** The code in force, and all that may be while an upgrade is under way. */
   codes: readonly Code[] = [{ variant: "plain", version: 1 }];
   genesis = "genesis.json";
-  settings: readonly string[] = [];
+  /** The settings with which each node starts. */
+  readonly settings = new Map<NodeProcess, readonly string[]>();
+  /** The version of the rules that every node has reached. */
+  rules: number;
+  /** The longest lifetime of a transaction in the genesis, and the lowest that the producers have proposed, ms. */
+  readonly firstExpiryAheadMs: number;
+  expiryAheadMs: number;
   /** The time to which the chain has last jumped, ms. It is ahead of the clocks until then. */
   aheadUntil = 0;
   #files = 0;
@@ -69,6 +78,9 @@ export class Chain extends NetworkProcesses {
     this.plan = plan;
     this.dir = dir;
     this.checkout = checkout;
+    this.rules = plan.rules;
+    const defaultMs = plan.application === "kv" ? GENESIS_DEFAULTS.expiryAheadMs : ISOLATED_EXPIRY_AHEAD_MS;
+    this.expiryAheadMs = this.firstExpiryAheadMs = plan.hasShortExpiry ? SHORT_EXPIRY_MS : defaultMs;
   }
 
   get producers(): readonly NodeProcess[] {
@@ -94,7 +106,7 @@ export class Chain extends NetworkProcesses {
   }
 
   async found(): Promise<void> {
-    const { application, engine, hasShortExpiry } = this.plan;
+    const { application, engine, hasShortExpiry, rules } = this.plan;
     this.library = await import(pathToFileURL(join(this.checkout, "dist", "src", "client", "index.js")).href);
     for (const name of SIGNERS) writeNodeKey(join(this.dir, `${name}.key`), this.keys[name]);
     this.setClocks(0);
@@ -115,6 +127,7 @@ export class Chain extends NetworkProcesses {
       ...this.producers.map(({ node }) => `${node.name}.member.json`),
       "--name=answers",
       `--engine=${engine}`,
+      `--rules=${rules}`,
       ...(application === "kv" ? [] : ["--application", "application.cairn", "--initial-state", state]),
       ...(hasShortExpiry ? ["--limit", `expiryAheadMs=${SHORT_EXPIRY_MS}`] : []),
     );
@@ -146,7 +159,7 @@ export class Chain extends NetworkProcesses {
   }
 
   async start(node: NodeProcess): Promise<void> {
-    const settings = this.settings.flatMap((setting) => ["--set", setting]);
+    const settings = (this.settings.get(node) ?? []).flatMap((setting) => ["--set", setting]);
     const timer = setTimeout(() => node.signal("SIGKILL"), STEP_MS);
     await node.start(["--with-parent", ...settings], join(this.dir, "launcher.mjs")).finally(() => clearTimeout(timer));
   }

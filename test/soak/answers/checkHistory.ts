@@ -31,7 +31,7 @@ export function checkHistory(recorded: History): Violation[] {
       (call) =>
         /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history) && !isVoid(call, calls, runs, history),
     );
-    const order = { calls, runs, kept };
+    const order = { calls, runs, kept, isBeforeVote: isBeforeVote(calls, runs, history) };
     orders.set(name, order);
     report(judgeExecutions(order, history), calls.at(-1)!);
     for (const call of calls) {
@@ -39,8 +39,11 @@ export function checkHistory(recorded: History): Violation[] {
       report(judgeDeadline(call, history) ?? judgeProgress(call, order, history), call);
     }
   }
-  for (const call of history.calls)
-    if (call.opens !== undefined) report(judgeRequest(call, orders.get(call.opens), history), call);
+  for (const call of history.calls) {
+    if (call.opens === undefined) continue;
+    const request = orders.get(call.opens) ?? { calls: [], runs: [], kept: [], isBeforeVote: false };
+    report(judgeRequest(call, orders.get(call.order)!, request, history), call);
+  }
   for (const read of history.reads)
     report(judgeDeadline(read, history) ?? judgeRead(read, orders.get(read.order)!, history), read);
   return violations;
@@ -67,37 +70,55 @@ export function listStandstills({ calls, shortages }: History): Period[] {
   return gaps.filter((gap) => shortages.some((shortage) => overlaps(shortage, gap)));
 }
 
-/** A call that opens a request has done no more than that, whatever it is told of the request. */
+/**
+ * A call that opens a request has done no more than that, whatever it is told of the request. A call that finds the
+ * request of another one ended has failed.
+ */
 function toOwnEffect(call: Call): Call {
-  return call.opens !== undefined && call.told === "done" ? { ...call, told: "waiting" } : call;
+  if (call.opens === undefined) return call.told === "ended" ? { ...call, told: "not done" } : call;
+  return call.told === "done" ? { ...call, told: "waiting" } : call;
 }
 
 /** Judges what the opener of a request is told of its order. */
-function judgeRequest(call: Call, order: Order | undefined, history: Judged): string | undefined {
-  const { actions, calls } = history;
-  if (call.told === "done" && call.lacksResult) {
-    const openedAt = Math.min(...calls.filter((each) => each.order === call.order).map(({ start }) => start));
-    const mayBeGone = actions.some(
-      ({ start, end, hasPruned }) => start < call.end && (hasPruned || end + SETTLING_MS > openedAt),
-    );
-    return mayBeGone ? undefined : "is told done without its result";
-  }
-  if (call.told === "done") {
-    if (actions.some(({ recovery }) => call.start < (recovery?.stoppedAt ?? 0)) && !order?.kept.length)
+function judgeRequest(call: Call, opening: Order, { calls, runs, kept }: Order, history: Judged): string | undefined {
+  const mayBeLost = history.actions.some(({ recovery }) => call.start < (recovery?.stoppedAt ?? 0));
+  const hasLapsed = hasKeyEnded(opening, -Infinity, call.end, history);
+  switch (call.told) {
+    case "done":
+      if (call.lacksResult || (mayBeLost && kept.length === 0)) return undefined;
+      return runs.some(({ result }) => isDeepStrictEqual(result, call.result))
+        ? undefined
+        : "is told done, but its request was not executed with that result";
+    case "ended":
+      if (runs.length > 0 && !hasLapsed) return "is told that its request has ended, but it was executed";
+      return hasCauseToEnd(call, calls, history) ? undefined : "is told that its request has ended, without a cause";
+    case "waiting": {
+      // After its key has ended, the call opens another request.
+      if (hasLapsed) return undefined;
+      const earlier = calls.filter((each) => each.end < call.start && !isLost(each, runs, history));
+      if (earlier.some(({ endsRequest }) => endsRequest)) return "is told waiting, but its request has ended";
+      const isExecuted = earlier.some((each) => each.told === "done" && kept.includes(each));
+      return isExecuted ? "is told waiting, but its request was executed" : undefined;
+    }
+    default:
       return undefined;
-    const isRun = order?.runs.some(({ result }) => isDeepStrictEqual(result, call.result));
-    return isRun ? undefined : "is told done, but its request was not executed with that result";
   }
-  // This warning says that the request's status is unknown, which takes a fault, like any unknown outcome.
-  if (call.told === "waiting" && /may have ended/.test(call.warning ?? ""))
-    return isDisturbed(call, call.signer, history) ? undefined : "is not told its request's status, without a fault";
-  const approval = order?.kept.find(({ told, end }) => told === "done" && end < call.start);
-  if (call.told !== "waiting" || approval === undefined) return undefined;
-  // After its key has ended, the call opens another request. A recovery begins the heights again, so ids must tell then.
-  const isStale = actions.some(({ recovery, end }) => recovery && approval.start < end)
-    ? calls.some(({ id, start }) => id === call.id && start < approval.end)
-    : (call.height ?? Infinity) < (approval.height ?? 0);
-  return isStale ? "is told waiting, but its request was executed" : undefined;
+}
+
+/** Whether something has happened that ends a request in the way that a call is told. */
+function hasCauseToEnd({ why, end }: Call, calls: readonly Call[], { actions }: History): boolean {
+  const wasCalled = (name: string) => calls.some(({ operation, start }) => operation === name && start < end);
+  if (why === "REQUEST_DECLINED") return wasCalled("decline");
+  if (why === "REQUEST_WITHDRAWN") return wasCalled("withdrawApproval");
+  const expires = (action: Action) => why === "REQUEST_EXPIRED" && changesTime(action);
+  return actions.some((action) => action.start < end && (changesCode(action) || expires(action)));
+}
+
+/** Whether an order's key may have been used under the rules in which the chain records no calls. */
+function isBeforeVote(calls: readonly Call[], [run]: readonly Execution[], { actions }: History): boolean {
+  const { end, recordsFrom } = actions.find((action) => action.recordsFrom !== undefined) ?? {};
+  if (recordsFrom === undefined) return false;
+  return calls.some(({ start }) => start < end!) && (run?.height ?? 0) < recordsFrom;
 }
 
 interface Order {
@@ -105,10 +126,16 @@ interface Order {
   readonly runs: readonly Execution[];
   /** The calls that were told of a success which no recovery has lost. */
   readonly kept: readonly Call[];
+  readonly isBeforeVote: boolean;
 }
 
 export function overlaps(a: Period, b: Period): boolean {
   return a.start < b.end && b.start < a.end;
+}
+
+/** Whether a call without a key may be a copy of a transaction of an earlier chain. Its new signature gives it another id. */
+function isSignedAgain({ key, entry, chainId }: Call): boolean {
+  return key === "none" && chainId !== undefined && /^(?:nonce|prepare)$/.test(entry);
 }
 
 /** Whether a call was told of a block that a recovery has dropped, because the surviving node lacked it. */
@@ -124,15 +151,15 @@ function isLost(call: Call, runs: readonly Execution[], { actions }: History): b
 
 /** Whether a success without its result is that of an approval which has ended its request without running it. */
 function isVoid(call: Call, calls: readonly Call[], runs: readonly Execution[], { actions }: History): boolean {
-  if (!call.approves || !call.lacksResult || runs.length > 0) return false;
+  if (call.operation !== "approve" || !call.lacksResult || runs.length > 0) return false;
   // Only other code makes a request void.
-  if (!actions.some(({ name, start }) => /^(?:upgrade|go-back|migration)$/.test(name) && start < call.end))
-    return false;
+  if (!actions.some((action) => changesCode(action) && action.start < call.end)) return false;
   return calls.some(({ told, id = call.id }) => id === call.id && (told === "not done" || told === "unknown"));
 }
 
-/** Whether the chain's time has jumped a week past the use of a key, before `end`. */
-function hasKeyEnded({ time = Infinity }: Pick<Execution, "time">, end: number, { actions }: History): boolean {
+/** Whether the chain's time has jumped a week past the use of a key from before the vote. No jump ends any other key. */
+function hasKeyEnded({ calls, isBeforeVote }: Order, time: number, end: number, { actions }: History): boolean {
+  if (calls[0].key !== "signed" || !isBeforeVote) return false;
   let usedAt = time;
   for (const { start, jumpedTo = -Infinity, recovery } of actions) {
     if (start < end && jumpedTo - usedAt >= WEEK_MS) return true;
@@ -141,18 +168,46 @@ function hasKeyEnded({ time = Infinity }: Pick<Execution, "time">, end: number, 
   return false;
 }
 
-function judgeExecutions({ calls, runs }: Order, history: History): string | undefined {
-  const isKeyed = calls[0].key === "signed";
-  if (runs.slice(0, -1).some((run) => !isKeyed || !hasKeyEnded(run, Infinity, history))) return "is executed twice";
+function judgeExecutions(order: Order, history: History): string | undefined {
+  const { calls, runs } = order;
+  const mayRunAgain = ({ time = Infinity }: Execution, index: number) =>
+    hasKeyEnded({ ...order, isBeforeVote: isBeforeVote(calls, runs.slice(index), history) }, time, Infinity, history);
+  if (!runs.slice(0, -1).every(mayRunAgain)) return "is executed twice";
   const isDenied = calls.every(({ told }) => /^(?:waiting|not done|conflict|unsent)$/.test(told));
   return runs.length > 0 && isDenied ? "is executed, although every answer has denied that" : undefined;
 }
 
+/** Finds a success of the call's order that its caller could know when it began, and that still counts. */
+function findEarlierSuccess(call: Call, order: Order, history: History): Call | undefined {
+  return order.kept.find(({ id, end }) => {
+    const { time = -Infinity } = order.runs.find((run) => run.id === id) ?? order.runs[0] ?? {};
+    return end < call.start && !hasKeyEnded(order, time, call.end, history);
+  });
+}
+
 /** Whether the caller could know, when the call began, that its key was done with this input. */
-function wasDone(call: Call, { runs, kept }: Order, history: History): boolean {
-  const first = kept.find(({ end, size }) => end < call.start && size === call.size);
-  const run = runs.find(({ id }) => id === first?.id) ?? runs[0] ?? { time: -Infinity };
-  return first !== undefined && !(call.key === "signed" && hasKeyEnded(run, call.end, history));
+function wasDone(call: Call, order: Order, history: History): boolean {
+  return findEarlierSuccess(call, order, history)?.size === call.size;
+}
+
+/** Whether the chain's record of the call's key decides its answer. */
+function isRecorded({ key }: Call, { isBeforeVote }: Order): boolean {
+  return key === "signed" && !isBeforeVote;
+}
+
+/**
+ * Whether an attempt that had ended before a failure in a block is executed all the same. Only the client marks its
+ * attempts, and a recovery can lose the failure.
+ */
+function isOvertaken(call: Call, order: Order, { actions }: History): boolean {
+  if (call.why !== "FULL" || !isRecorded(call, order)) return false;
+  if (actions.some(({ recovery, end }) => recovery && call.start < end)) return false;
+  const others = order.calls.filter((other) => other !== call);
+  const isStopped = ({ entry, end }: Call) =>
+    end < (call.preparedAt ?? call.start) && !/^(?:http|gateway)$/.test(entry);
+  return order.runs.some(
+    (run) => others.every(isStopped) || others.some((other) => other.id === run.id && isStopped(other)),
+  );
 }
 
 /** Whether a refusal speaks for all copies of a call: the gateway has made them all, and none has come later. */
@@ -165,22 +220,22 @@ function isFinalRefusal(call: Call, { calls }: Order): boolean {
 
 /**
  * Whether another call can execute bytes that their first node has refused. Expired ones can run only after a reset of the
- * time, and a refusal has to warn if they may have run before.
+ * time.
  */
 function mayRunLater(call: Call, { calls }: Order, { actions }: History): boolean {
   const isRevived = actions.some(({ end, recovery }) => recovery?.resetTo !== undefined && end > call.end);
-  const isWarned = /may have run/.test(call.warning ?? "");
-  if (call.isResent || (/expired/i.test(call.why ?? "") && !isRevived && !isWarned)) return false;
+  if (call.isResent || (/expired/i.test(call.why ?? "") && !isRevived)) return false;
   return calls.some(({ isResent, id }) => isResent && id === call.id);
 }
 
 function judgeTruth(call: Call, order: Order, history: History): string | undefined {
   const { runs, kept } = order;
-  const named = runs.filter(({ id }) => id === undefined || id === call.id);
+  const named = runs.filter(({ id }) => id === undefined || id === call.id || isSignedAgain(call));
+  if (call.lacksResult && !order.isBeforeVote) return "is told done without its result";
+  if (kept.includes(call) && isRecorded(call, order) && hasOtherHeight(call, kept)) return "is told another height";
   switch (call.told) {
     case "done":
-      if (call.key === "header" && !/idempotency/i.test(call.warning ?? ""))
-        return "has an ignored key, and no warning";
+      if (call.key === "header") return "has an ignored key, and is not refused";
       if (!kept.includes(call)) return undefined;
       if (!named.some(({ size }) => size === call.size)) return "is told done, but was never executed";
       if (call.lacksResult || named.some(({ result }) => isDeepStrictEqual(result, call.result))) return undefined;
@@ -191,6 +246,10 @@ function judgeTruth(call: Call, order: Order, history: History): string | undefi
         ? "opens a second request"
         : undefined;
     case "not done":
+      if ((findEarlierSuccess(call, order, history)?.size ?? call.size) !== call.size && isRecorded(call, order))
+        return "is not told of a conflict";
+      if (isOvertaken(call, order, history) && !wasDone(call, order, history))
+        return "is told of a failure, but an earlier attempt was executed";
       // An execution that an earlier call was told of came before the refusal, so its key decides below.
       if (
         runs.some(({ id, size }) => size === call.size && !kept.some((each) => each.id === id)) &&
@@ -202,15 +261,22 @@ function judgeTruth(call: Call, order: Order, history: History): string | undefi
         return wasDone(call, order, history) ? "is told not done, but its key was done" : undefined;
       if (named.length > 0 && !mayRunLater(call, order, history)) return "is told not done, but was executed";
       return wasDone(call, order, history) ? "is told not done, but its key was done" : undefined;
-    case "conflict":
-      return order.calls.some(({ size }) => size !== call.size) && named.length === 0
-        ? undefined
-        : "is told of a conflict that there is not";
+    case "conflict": {
+      const mayBeLost = history.actions.some(({ recovery }) => call.start < (recovery?.stoppedAt ?? 0));
+      const hasOtherInput = (mayBeLost ? order.calls : runs).some(({ size }) => size !== call.size);
+      return hasOtherInput && named.length === 0 ? undefined : "is told of a conflict that there is not";
+    }
     case "other":
       return "ends with an error that the manual does not list";
     default:
       return undefined;
   }
+}
+
+/** Whether an earlier answer has put the call's transaction into another block. */
+function hasOtherHeight(call: Call, kept: readonly Call[]): boolean {
+  const isPlaced = ({ id, height }: Call) => id === call.id && height !== undefined;
+  return isPlaced(call) && kept.find(isPlaced)!.height !== call.height;
 }
 
 function judgeDeadline(call: Call | Read, { stalls, shortages, actions }: History): string | undefined {
@@ -230,9 +296,16 @@ function judgeDeadline(call: Call | Read, { stalls, shortages, actions }: Histor
   return isLate ? "outlasts its time limit" : undefined;
 }
 
-/** Whether something has gone wrong in a period, for this signer. */
-function isDisturbed(period: Period, signer: string | undefined, { actions, stalls, standstills }: Judged): boolean {
-  const own = actions.filter((action) => (action.signer ?? signer) === signer);
+/**
+ * Whether something has gone wrong in a period that troubles this call.
+ * @param needsNoBlock true if one read of the state answers the call
+ */
+function isDisturbed(period: Period, call: Call | Read, history: Judged, needsNoBlock = false): boolean {
+  const { actions, stalls, standstills } = history;
+  const { signer, isDirect } = call as Call;
+  const isSpared = ({ name, lowered }: Action) =>
+    (name === "disconnect" && isDirect) || (lowered !== undefined && needsNoBlock);
+  const own = actions.filter((action) => (action.signer ?? signer) === signer && !isSpared(action));
   const faults = [...own.map(({ start, end, troublesUntil = end }) => ({ start, end: troublesUntil })), ...stalls];
   return [...faults, ...standstills].some(({ start, end }) => overlaps({ start, end: end + SETTLING_MS }, period));
 }
@@ -243,6 +316,10 @@ function isTimeStopped(at: number, { actions }: History): boolean {
   return last !== undefined && last.recovery?.resetTo === undefined;
 }
 
+function changesCode({ name }: Action): boolean {
+  return /^(?:upgrade|go-back|migration)$/.test(name);
+}
+
 function changesTime({ jumpedTo, recovery }: Action): boolean {
   return jumpedTo !== undefined || recovery?.resetTo !== undefined;
 }
@@ -251,12 +328,18 @@ function changesTime({ jumpedTo, recovery }: Action): boolean {
 function judgeProgress(call: Call, order: Order, history: Judged): string | undefined {
   if (!/^(?:not done|unsent|unknown)$/.test(call.told) || call.meetsKeylessCode || call.lacksSignature)
     return undefined;
+  if (call.key === "header" && call.told === "not done") return undefined;
+  const hasOutcome = isRecorded(call, order) && findEarlierSuccess(call, order, history) !== undefined;
   const hasTimedOut = call.end - call.start >= call.limitMs - MARGIN_MS.library;
+  // A single HTTP request has no second node to ask, and the default limit is not known exactly.
+  const mustWait = isRecorded(call, order) && call.entry !== "http" && call.limitedBy !== "default";
+  if (call.told === "unknown" && mustWait && !hasTimedOut) return "ends unknown before its time limit";
   // A fault excuses a call that has waited to its deadline only if the chain had no time to answer afterwards.
   const start = hasTimedOut ? call.end - PATIENCE_MS : call.start;
   const mayBeOlder = call.isInBatch && (call.told !== "unknown" || call.why === "no receipt");
   const period = mayBeOlder ? call : { start, end: call.end };
-  if (start < call.start || isDisturbed(period, call.signer, history)) return undefined;
+  if (start < call.start || isDisturbed(period, call, history, hasOutcome)) return undefined;
+  if (hasOutcome && call.entry !== "http") return "is not told the outcome that its key has";
   // Without a key, only its block can tell of a transaction. A recovery keeps its place, but only a short receipt.
   const losesIt = ({ hasPruned, recovery }: Action) =>
     hasPruned || (recovery !== undefined && call.why === "no receipt" && (call.size > 0 || call.opens !== undefined));
@@ -269,15 +352,14 @@ function judgeProgress(call: Call, order: Order, history: Judged): string | unde
 
 /** Whether a node may have refused a transaction that another one holds, so that only its expiry decides. */
 function isOpenUntilExpiry(call: Call, order: Order, history: Judged): boolean {
-  const isPending = /still pending/.test(call.message ?? "");
+  const { isPending = false } = call;
   // A node can accept an expiry by a clock that is then set back. The transaction waits for that time, which comes.
   const metJump = history.actions.some((action) => action.name === "clock" && overlaps(action, call));
   if (metJump && isPending && isTimeStopped(call.end, history)) return true;
   // A new client learns the chain's limit from its first answer, which a fault can lose. A node takes such a
   // transaction a second before a block can.
   const mayBeJustValid = history.hasShortExpiry === true && call.informedAt >= call.start && isPending;
-  const isEarly =
-    (mayBeJustValid || /EXPIRES_TOO_LATE/.test(call.message ?? "")) && isDisturbed(call, call.signer, history);
+  const isEarly = (mayBeJustValid || /EXPIRES_TOO_LATE/.test(call.message ?? "")) && isDisturbed(call, call, history);
   // An expiry by a time that has been reset since is days away, and a lost request may have delivered it.
   if (isEarly && listUnseenActions(call, history).some(changesTime)) return true;
   const isRefusable = call.isRefusable || call.isResent || isEarly || isPreparedBeforeRecovery(call, history);
@@ -307,7 +389,7 @@ function hasOwnReason(call: Call, history: History): boolean {
 
 function judgeRead(read: Read, { runs, kept }: Order, history: Judged): string | undefined {
   if (read.told === "unknown")
-    return isDisturbed(read, undefined, history) ? undefined : "fails without a reason or a fault";
+    return isDisturbed(read, read, history) ? undefined : "fails without a reason or a fault";
   const isMissed = read.told === "absent" && kept.some(({ told, end }) => told === "done" && end <= read.start);
   if (isMissed) return "misses an order that was done";
   const mayBeLost = history.actions.some(({ recovery }) => read.start < (recovery?.stoppedAt ?? 0));

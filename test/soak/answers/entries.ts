@@ -8,7 +8,7 @@ import { killOnExit } from "../../../tools/network/processes.ts";
 import type { Batch } from "./batch.ts";
 import type { Chain } from "./chain.ts";
 import { postToGateway } from "./gateway.ts";
-import type { Answer, Call } from "./history.ts";
+import { type Answer, type Call, readRefusal } from "./history.ts";
 import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
 export interface OwnFields {
@@ -87,11 +87,13 @@ async function askOutcome(request: Request): Promise<Answer> {
 async function submit(request: Request): Promise<Answer> {
   if (request.chain.plan.application === "kv")
     return readOutcome(await request.client.submit(toOperations(request) as never, toOptions(request)));
-  const { id, height, result, waiting, warning } = await connect(request).submit[request.operation](
+  const { id, height, result, waiting } = await connect(request).submit[request.operation](
     request.input,
     toOptions(request),
   );
-  return { id, height, warning, ...readSuccess(result, waiting) };
+  // A withdrawal has no result.
+  const given = request.operation === "withdrawApproval" ? { status: "withdrawn" } : result;
+  return { id, height, ...readSuccess(given, waiting) };
 }
 
 function prepare(request: Request): Promise<PreparedTransaction> {
@@ -102,8 +104,9 @@ function prepare(request: Request): Promise<PreparedTransaction> {
 
 /** Reads the answer of a transaction that has succeeded. An approval succeeds also if it ends its request as void. */
 function readSuccess(result: unknown, waiting: unknown): Answer {
-  const { status, reason } = Object(result);
-  if (status === "void" || status === "declined") return { told: "not done", why: reason, isOfApplication: true };
+  const { status } = Object(result);
+  if (status === "void" || status === "declined" || status === "withdrawn")
+    return { told: "not done", why: status, isOfApplication: true, endsRequest: true };
   if ((status === "waiting") !== Boolean(waiting)) return { told: "other", why: "the result contradicts waiting" };
   return { told: waiting ? "waiting" : "done", result: readResult(result) };
 }
@@ -116,42 +119,46 @@ function readResult(given: unknown): unknown {
 }
 
 function readFailure(id: string | undefined, code: string, message: string, applicationCode?: string): Answer {
-  const told = applicationCode === "IDEMPOTENCY_KEY_CONFLICT" ? "conflict" : "not done";
+  const told = readRefusal(applicationCode ?? code);
   const isOfApplication = applicationCode !== undefined || /^(?:INVALID_INPUT|UNKNOWN_FIELD)$/.test(code);
   return { told, id, why: applicationCode ?? code, message, isOfApplication };
 }
 
 function readOutcome(outcome: Outcome | Unknown): Answer {
-  const { id, status, warning } = outcome as Outcome;
+  return { ...readStatus(outcome), ...("chainId" in outcome && { chainId: outcome.chainId }) };
+}
+
+function readStatus(outcome: Outcome | Unknown): Answer {
+  const { id, status } = outcome;
   switch (outcome.status) {
     case "irreversible": {
-      const { height, receipt } = outcome;
-      if (receipt === undefined && outcome.waiting) return { id, height, told: "waiting" };
-      // Without its receipt, a transaction may have failed.
+      const { height, index, receipt, ended } = outcome;
+      if (ended) return { told: "ended", id, height, why: `REQUEST_${ended[0].status.toUpperCase()}` };
+      // A transaction in a known place may have failed. Only the record of a key lacks the place.
       if (typeof receipt !== "object")
-        return /already done/.test(warning ?? "")
-          ? { told: "done", id, height, lacksResult: true }
-          : { told: "unknown", id, why: "no receipt" };
+        return index >= 0
+          ? { told: "unknown", id, why: "no receipt" }
+          : { told: "done", id, height, lacksResult: true };
       if (!receipt.ok) return readFailure(id, receipt.code!, receipt.message!, receipt.applicationCode);
-      return { id, height, warning, ...readSuccess(receipt.result ?? receipt.version, outcome.waiting) };
+      return { id, height, ...readSuccess(receipt.result ?? receipt.version, outcome.waiting) };
     }
     case "invalid":
     case "rejected":
-      return { ...readFailure(id, outcome.code, outcome.message, outcome.applicationCode), warning };
+      return readFailure(id, outcome.code, outcome.message, outcome.applicationCode);
     case "expired":
       return readFailure(id, status, outcome.refusal?.message ?? "", outcome.refusal?.applicationCode);
     case "unknown":
-      return { told: "unknown", id, why: status, message: outcome.message };
+      return { told: "unknown", id, why: status, message: outcome.message, isPending: outcome.pending };
     default:
       return { told: "other", id, why: status };
   }
 }
 
 export function readError({ code, details, message, stack }: ClientError): Answer {
-  const { id, height, nodeCode = code, applicationCode } = { ...details };
+  const { id, height, nodeCode = code, applicationCode, pending: isPending } = { ...details };
   if (code === "ALREADY_DONE") return { told: "done", why: code, id, height, lacksResult: true };
   if (code === "NOT_DONE") return readFailure(id, nodeCode, message, applicationCode);
-  if (code === "OUTCOME_UNKNOWN" || code === "ABORTED") return { told: "unknown", id, why: code, message };
+  if (code === "OUTCOME_UNKNOWN" || code === "ABORTED") return { told: "unknown", id, why: code, message, isPending };
   const isUnsent = /^(?:UNREACHABLE|BEHIND|TIMEOUT|INVALID_ARGUMENT|REFUSED)$/.test(code);
   return { told: isUnsent ? "unsent" : "other", why: nodeCode, message: isUnsent ? message : stack };
 }
@@ -190,6 +197,7 @@ function readCommandAnswer(exitStatus: number, out: string, err: string): Answer
     ...printed,
     ...error,
     refusal: error,
+    pending: status === "pending",
     status: status === "pending" ? "unknown" : status,
   });
   const isSuccess = answer.told === "done" || answer.told === "waiting";
@@ -208,6 +216,11 @@ async function post({ chain, urls: [url], operation, input, call }: Request): Pr
     };
     const answer = await fetchAsOwner(`${url}/v1/${path}`, { signal, ...(body !== undefined && how) });
     return { status: answer.status, headers: answer.headers, json: JSON.parse(await answer.text()) };
+  };
+  const query = async (name: string, input: unknown) => {
+    const { status, json } = await ask(`query/${name}?linearizable=true`, input);
+    if (status !== 200) throw new Error(`${json.error.code}: ${json.error.message}`);
+    return json.result;
   };
   const sign = ({ headers }: { readonly headers: Headers }) => {
     const list = [{ [operation]: input }, { "cairn.idempotencyKey": call.order }];
@@ -234,12 +247,17 @@ async function post({ chain, urls: [url], operation, input, call }: Request): Pr
     if (status !== 400) return { told: "unknown", why: code, message };
     const failure = readFailure(details?.id, code, message, applicationCode);
     if (call.key !== "signed" || failure.told === "conflict") return failure;
-    const use = await ask("query/cairn.idempotencyKey?linearizable=true", { author: key.publicKey, key: call.order });
-    if (use.status !== 200) return { told: "unknown", why: use.json.error.code, message: use.json.error.message };
-    if (use.json.result === null) return failure;
-    // The query does not say whether the key was used with this input.
-    const isRepetition = applicationCode === "IDEMPOTENCY_KEY_USED";
-    return isRepetition ? { told: "done", ...use.json.result, lacksResult: true } : { ...failure, told: "unsent" };
+    const use = await query("cairn.idempotencyKey", { author: key.publicKey, key: call.order });
+    if (use === null) return failure;
+    // The node that has refused the call for another reason may have lagged, so a program asks it again.
+    if (applicationCode !== "IDEMPOTENCY_KEY_USED") return { ...failure, told: "unsent" };
+    const { id, block: height = use.height, receipt } = use;
+    if (receipt === undefined) return { told: "done", id, height, lacksResult: true };
+    if (operation !== "grant") return { id, height, ...readSuccess(receipt.result, undefined) };
+    const now = await query("cairn.request", { request: receipt.result.request });
+    if (now.status === "waiting" || now.blockedBy !== undefined) return { told: "waiting", id, height };
+    if (now.status !== "executed") return { told: "ended", id, height, why: `REQUEST_${now.status.toUpperCase()}` };
+    return { told: "done", id, height, result: readResult(now.approval), lacksResult: now.approval === undefined };
   } catch (error) {
     return { told: "unknown", why: "no answer", message: String(error) };
   }

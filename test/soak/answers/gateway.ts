@@ -6,7 +6,7 @@ import { type Gateway, startGateway } from "../../../src/gateway/gateway.ts";
 import { Failure } from "../../../src/system/failure.ts";
 import { SILENT } from "../../../src/system/logging.ts";
 import { type Chain, SIGNERS } from "./chain.ts";
-import type { Answer, Call } from "./history.ts";
+import { type Answer, type Call, readRefusal } from "./history.ts";
 
 const REPEAT_AFTER_MS = 300;
 const running = new WeakMap<Chain, Promise<Gateway | undefined>>();
@@ -37,6 +37,12 @@ export async function stopGateway(chain: Chain, which = running.get(chain)): Pro
   if (running.get(chain) === which && running.delete(chain)) await (await which)?.stop();
 }
 
+/** Starts a gateway for the chain that the nodes run now. The earlier one ends meanwhile. */
+export async function restartGateway(chain: Chain): Promise<void> {
+  void stopGateway(chain);
+  await running.getOrInsertComputed(chain, start);
+}
+
 /** Repeats a request until its status is final, as docs/guides/gateway.md says, or its time is over. */
 export async function postToGateway(
   chain: Chain,
@@ -48,8 +54,7 @@ export async function postToGateway(
   const headers = { authorization: `Bearer ${signer}`, "idempotency-key": order };
   let last: { code?: string; detail?: string } = {};
   for (; !signal.aborted; await sleep(REPEAT_AFTER_MS)) {
-    if (!running.has(chain)) running.set(chain, start(chain));
-    const which = running.get(chain);
+    const which = running.getOrInsertComputed(chain, start);
     const gateway = await Promise.race([which, sleep(REPEAT_AFTER_MS)]);
     const request = { method: "POST", headers, body: JSON.stringify(input), signal };
     const answer = gateway && (await fetch(`${gateway.url}/calls/${operation}`, request).catch(() => undefined));
@@ -57,9 +62,10 @@ export async function postToGateway(
     if (answer === undefined || body === undefined) continue;
     const { id, height, result, code: why, detail: message } = (last = body);
     if (answer.status === 200) return { told: "done", id, height, result };
+    if (answer.status === 202) return { told: "waiting", id, height };
     if (answer.status === 208) return { told: "done", id, height, lacksResult: true };
     if (answer.status === 422) return { told: "conflict", why, message };
-    if (answer.status === 400) return { told: "not done", why, message, isOfApplication: true };
+    if (answer.status === 400) return { told: readRefusal(why), why, message, isOfApplication: true };
     if (answer.status !== 409 && answer.status < 500) return { told: "other", why, message };
     if (why === "OTHER_CHAIN") void stopGateway(chain, which);
   }

@@ -9,21 +9,33 @@ export interface Period {
 export interface Answer {
   /**
    * `unsent` speaks only of this call, and `not done` also of its key. `conflict` says that the key was used with another
-   * input. `nothing` is a call that never ended, and `other` an error that the manual does not list.
+   * input, and `ended` that the call's request will never run. `nothing` is a call that never ended, and `other` an error
+   * that the manual does not list.
    */
-  readonly told: "done" | "waiting" | "not done" | "conflict" | "unsent" | "unknown" | "nothing" | "other";
+  readonly told: "done" | "waiting" | "ended" | "not done" | "conflict" | "unsent" | "unknown" | "nothing" | "other";
   /** The code of an error, or the status of an outcome. */
   readonly why?: string | undefined;
   readonly message?: string | undefined;
   /** The transaction that the answer names. */
   readonly id?: string | undefined;
   readonly height?: number | undefined;
+  /** The chain of that height, if a recovery has ended it. */
+  readonly chainId?: string | undefined;
   readonly result?: unknown;
   /** True if the application has refused or failed the call. */
   readonly isOfApplication?: boolean;
   /** True if the answer says that it lacks the result. */
   readonly lacksResult?: boolean;
-  readonly warning?: string | undefined;
+  /** True if the outcome is unknown, and a node still has the transaction. */
+  readonly isPending?: boolean | undefined;
+  /** True if the call has succeeded, and its result says that it has ended a request without running it. */
+  readonly endsRequest?: boolean;
+}
+
+/** Reads the code of an answer that says that a call is not done. */
+export function readRefusal(code: string | undefined): Answer["told"] {
+  if (code === "IDEMPOTENCY_KEY_CONFLICT") return "conflict";
+  return /^REQUEST_(?:DECLINED|WITHDRAWN|EXPIRED|VOID)$/.test(code ?? "") ? "ended" : "not done";
 }
 
 export interface Call extends Answer, Period {
@@ -41,19 +53,21 @@ export interface Call extends Answer, Period {
   readonly isInBatch?: boolean;
   /** The time at which the program began to prepare the transaction, if that was a call of its own. */
   readonly preparedAt?: number;
+  /** True if the call reaches its nodes without a relay. */
+  readonly isDirect?: boolean;
   /** True if the call has asked its signer, and got no answer. */
   readonly lacksSignature?: boolean;
   /** The order for which the call opens a request. The call itself executes nothing. */
   readonly opens?: string | undefined;
-  /** True if the call approves a request. It succeeds also if it ends that as void, which only its result tells. */
-  readonly approves?: boolean;
+  /** An approval succeeds also if it ends its request as void, which only its result tells. */
+  readonly operation?: string;
   /** The lifetime that the caller has chosen, if any. */
   readonly expiresInMs?: number | undefined;
   /** True if an earlier call may have sent the same transaction: its bytes are stored, or the caller has chosen its nonce. */
   readonly isResent?: boolean;
   /** True if the code in force may refuse the call before it is in a block. */
   readonly isRefusable?: boolean;
-  /** True if the call has a key, and the code in force has none. */
+  /** True if the call has a key, and neither the rules nor the code in force may have keys. */
   readonly meetsKeylessCode?: boolean;
   /** The time at which the client has last learnt the chain's id and time for certain. */
   readonly informedAt: number;
@@ -81,6 +95,10 @@ export interface ActionFacts {
    * the epoch.
    */
   readonly recovery?: { readonly stoppedAt: number; readonly lastBlock: number; readonly resetTo?: number };
+  /** The first height, as applications count it, at which the chain records calls. Only the vote has it. */
+  readonly recordsFrom?: number;
+  /** The limit that the producers have lowered. */
+  readonly lowered?: "expiryAheadMs" | "blockTransactions";
   /** True if nodes have deleted their old blocks. */
   readonly hasPruned?: boolean;
   readonly detail?: string;
@@ -94,8 +112,9 @@ export interface Execution {
   readonly order: string;
   readonly size: number;
   readonly result: unknown;
-  /** The transaction, and the time of its block in ms since the epoch. The key-value application keeps neither. */
+  /** The transaction, and the height and time of its block as applications see them. The key-value application keeps none. */
   readonly id?: string;
+  readonly height?: number;
   readonly time?: number;
 }
 

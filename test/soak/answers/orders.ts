@@ -54,7 +54,10 @@ const define = () =>
       for (let i = 0; i < count; i++) stock.set(i, { i });
     })
     .query("has", z.object({ order: z.string() }), ({ order }, { totals }) => totals.has(order))
-    .query("log", z.object({}), (_, { log }) => [...log.values()].map((each) => ({ ...each, id: [...log.history(each.serial)][0].transaction })));
+    .query("log", z.object({}), (_, { log }) => [...log.values()].map((each) => {
+      const [{ transaction: id, height }] = log.history(each.serial);
+      return { ...each, id, height };
+    }));
 
 export default ${version === 1 ? "define()" : "define().upgradeFrom(define(), { stock: (each: any) => ({ ...each, unit: 1 }) })"};
 `;

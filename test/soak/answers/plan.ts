@@ -1,5 +1,6 @@
 /** Draws the chain and the schedule of a run from its seed. */
 import { ENGINE_NAMES } from "../../../chain/genesis.ts";
+import { RULES_VERSION } from "../../../chain/versions.ts";
 import { SeededRandom } from "../../../tools/sim/world/seededRandom.ts";
 import { type ActionName, ACTIONS, getAction } from "./actions.ts";
 import type { ChainPlan } from "./chain.ts";
@@ -41,7 +42,8 @@ export function drawPlan(seed: number): Plan {
     steps.push({ action, overlaps: mayOverlap && random.chance(0.4) });
   }
   const needs: Partial<ChainPlan> = Object.assign({}, ...actions.map((name) => getAction(name).needs));
-  return { application, engine, producers, hasFollower: producers === 1, hasShortExpiry: false, ...needs, steps };
+  const usual = { hasFollower: producers === 1, hasShortExpiry: false, rules: RULES_VERSION };
+  return { application, engine, producers, ...usual, ...needs, steps };
 }
 
 /** Lists the ways to call and to read an application. Only the key-value application has reads with a proof. */
