@@ -158,15 +158,6 @@ export class CommonTime {
   }
 
   /**
-   * The latest time that the producers' clocks probably show, ms. Their readings arrive late, most of all at a node that
-   * lags, so this machine's clock counts unless it is further ahead than a valid reading can be late.
-   */
-  get latest(): number {
-    const aheadMs = this.clockAheadMs ?? 0;
-    return Math.max(this.now, this.#clocks.getWallTime() - (aheadMs < CLOCK_READING_TTL_MS ? 0 : aheadMs));
-  }
-
-  /**
    * Returns by how much a block's time is ahead of the common time, beyond the chain's clock tolerance, ms; at least 0.
    */
   computeBlockTimeAheadMs(time: number): number {

@@ -79,9 +79,6 @@ class Nodes {
   error(index: number): number {
     return (this.#times[index] as CommonTime).now - TRUE_TIME - this.#passedMs;
   }
-  errorOfLatest(index: number): number {
-    return (this.#times[index] as CommonTime).latest - TRUE_TIME - this.#passedMs;
-  }
   knows(index: number): boolean {
     return (this.#times[index] as CommonTime).agreed !== undefined;
   }
@@ -97,24 +94,6 @@ it("A producer keeps and reports the common time while the chain is ahead of the
   const time = new CommonTime({ self }, clocks, {}, ledger, () => ({ hasQuorum: hasMajority }));
   time.onClockReading(other, { clock: TRUE_TIME, time: TRUE_TIME });
   expect([time.now, time.reading.time]).toEqual([TRUE_TIME, TRUE_TIME]);
-});
-
-it.each([
-  ["is right, and readings come late", 0, 300, 0],
-  ["is right, and even the first readings come seconds late", 0, 8_000, 0],
-  ["is behind, and readings come late", -HOUR_MS, 300, -300],
-  ["is known to be ahead", HOUR_MS, 0, 0],
-])("A follower estimates the latest time of the producers' clocks while its own %s", (_, off, lateMs, error) => {
-  const nodes = new Nodes([0, off], 1);
-  nodes.tell(0, 1, lateMs);
-  expect(nodes.errorOfLatest(1)).toBe(error);
-});
-
-it("A node whose links are seconds late for minutes keeps its right clock as the latest time", () => {
-  const nodes = new Nodes([0, 0], 1);
-  nodes.tell(0, 1);
-  for (let i = 0; i < 50; i++) nodes.tell(0, 1, 5_000);
-  expect([nodes.error(1), nodes.errorOfLatest(1)]).toEqual([-5_000, 0]);
 });
 
 describe("The common time", () => {
