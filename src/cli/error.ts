@@ -6,8 +6,11 @@ import type { DirectoryError } from "../directory/nodeDirectory.ts";
 import { Failure, type FailureKind } from "../system/failure.ts";
 import { describeWriteError, getFirstError } from "../system/systemError.ts";
 
-/** Exit statuses: 0 success, 1 negative result or refusal, 2 usage error, 3 node unreachable or file unreadable. */
-export const EXIT = { ok: 0, no: 1, usage: 2, unreachable: 3 } as const;
+/**
+ * Exit statuses: 0 success, 1 negative result or refusal, 2 usage error, 3 node unreachable or file unreadable, 4 an
+ * operation waits for approvals.
+ */
+export const EXIT = { ok: 0, no: 1, usage: 2, unreachable: 3, waiting: 4 } as const;
 export type ExitStatus = (typeof EXIT)[keyof typeof EXIT];
 
 export const EXIT_BY_KIND = { refused: EXIT.no, invalid: EXIT.usage, unavailable: EXIT.unreachable } as const;

@@ -9,6 +9,7 @@ import { expect, test, vi } from "vitest";
 import { readPacked } from "../../src/runtime/loading/packedFile.ts";
 import { CAIRN, runProgram } from "../../tools/network/processes.ts";
 import { start } from "../e2e/applications/startedNode.ts";
+import { answerOfBuilt } from "../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { movePorts, unpack } from "./make.ts";
 import { linkPackage } from "./makeApplication.ts";
@@ -50,7 +51,11 @@ test("The registry of release 0.3.0 keeps its accounts, keys and names in an upg
   const env = { CAIRN_URL: `http://127.0.0.1:${PORT + 1}` };
   const cairn = (line: string) =>
     runProgram(process.execPath, [CAIRN, ...line.split(" ")], { cwd: dir, env, withinMs: 120_000 });
-  const call = async (line: string) => JSON.parse(await cairn(`call ${line} --json`));
+  const call = async (line: string) => {
+    const { status, out, err } = await answerOfBuilt(`call ${line} --json`.split(" "), dir, env);
+    expect(status, out + err).toBe(out.includes('"waiting": [') ? 4 : 0);
+    return JSON.parse(out);
+  };
   const query = async (line: string) => JSON.parse(await cairn(`query ${line} --json`));
 
   // The packed file has the sources of the earlier versions.

@@ -20,6 +20,7 @@ export async function callOperationCommand(
 ): Promise<ExitStatus> {
   const { idempotencyKey: key } = flags;
   if (key !== undefined && !isValidKey(key)) throw new Failure("invalid", `--idempotency-key must be ${KEY_RULE}`);
+  if (key !== undefined && flags.scheduled) throw new Failure("invalid", "a scheduled call takes no --idempotency-key");
   const call = { [operation]: parseJsonArgument(input) };
   if (flags.dryRun) return dryRunCommand(call, flags);
   if ((flags.scheduled ?? flags.time) !== undefined)

@@ -8,6 +8,7 @@ import Database from "better-sqlite3";
 import { afterAll, expect, test } from "vitest";
 import { checkSaved } from "../../../src/client/light/index.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
+import { answerOfBuilt } from "../../fixtures/builtPackage.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
 import { fetchAsOwner } from "../../../tools/network/fetchAsOwner.ts";
 
@@ -82,7 +83,11 @@ test("A node refuses strangers, and tools name an account, also by a key that it
   const [issued] = (await get("/v1/transactions?limit=1")).transactions;
   expect(issued.authorName).toBe("west/office");
   const replace = ["replaceKeys", JSON.stringify({ account: "west/office", key: "ab".repeat(32) })];
-  const { request } = JSON.parse(await cairn("call", ...replace, "--key", "west-ann", "--json")).receipt.result;
+  const opened = await answerOfBuilt(["call", ...replace, "--key", "west-ann", "--json"], project, {
+    CAIRN_URL: NODE_URL,
+  });
+  expect(opened.status).toBe(4);
+  const { request } = JSON.parse(opened.out).receipt.result;
   expect(await cairn("call", "approve", JSON.stringify({ request }), "--key", "west-bob")).toContain('"missing": 0');
   expect(await cairn("tx", "show", issued.id)).toMatch(/name +west\/office/);
   expect(await cairn("inspect", ".cairn/node0", "tx", issued.id)).toMatch(/name +west\/office/);

@@ -74,8 +74,8 @@ test.for([
       ),
     ).toBe("NO_LOT_7");
 
-    expect(await cairn(`call sell {"lot":"a"} --dry-run --key ${signers.ann.publicKey}`)).toMatch(
-      /^it would wait for approvals: sell was not tried\n/,
+    await expect(cairn(`call sell {"lot":"a"} --dry-run --key ${signers.ann.publicKey}`)).rejects.toThrow(
+      "ended with 4\nit would wait for approvals: sell was not tried\n",
     );
     const opened = await as("ann").submit.sell({ lot: "a" });
     const { request } = opened.result;
