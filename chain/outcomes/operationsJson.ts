@@ -20,7 +20,7 @@ export interface NamedValue {
   readonly value: unknown;
 }
 
-export interface JsonFault {
+interface JsonFault {
   readonly code: "NOT_AN_OPERATION" | "OPERATION_COUNT";
   readonly message: string;
   /** JSON path of the error, such as `[2]`; empty for the root. */
