@@ -185,6 +185,8 @@ function runCommand({ chain, urls, signer, isSignerSilent, operation, input, cal
 }
 
 const STEP_LIMIT_MS = 90_000;
+/** Every other answer of a command has the exit status 1. */
+const EXIT_STATUSES: Partial<Record<Answer["told"], number>> = { done: 0, unknown: 3, waiting: 4 };
 
 function readCommandAnswer(exitStatus: number, out: string, err: string): Answer {
   const printed = out.startsWith("{") ? JSON.parse(out) : {};
@@ -200,8 +202,8 @@ function readCommandAnswer(exitStatus: number, out: string, err: string): Answer
     pending: status === "pending",
     status: status === "pending" ? "unknown" : status,
   });
-  const isSuccess = answer.told === "done" || answer.told === "waiting";
-  return isSuccess === (exitStatus === 0) ? answer : { ...answer, told: "other", why: `${status}, exit ${exitStatus}` };
+  const isConsistent = exitStatus === (EXIT_STATUSES[answer.told] ?? 1);
+  return isConsistent ? answer : { ...answer, told: "other", why: `${status}, exit ${exitStatus}` };
 }
 
 /** Signs and posts a call as docs/guides/other-languages.md and docs/reference/http.md say. */
