@@ -55,8 +55,7 @@ export function executeAttempt(
   const { success, lastFailure, name } = findCallRecords(state, call, place.time);
   if (success !== undefined)
     return encodeFailure({ code: "TRANSACTION_FAILED", message: describeUsedKey(success, call.hash) });
-  if (lastFailure?.chainId === place.chainId && readSeenHeight(nonce) < lastFailure.block)
-    return lastFailure.receipt.slice();
+  if (lastFailure !== undefined && readSeenHeight(nonce) < lastFailure.height) return lastFailure.receipt.slice();
   const receipt = execute(call.payload);
   writeRecord(state, name, { ...place, hash: call.hash, receipt }, place.time);
   return receipt;

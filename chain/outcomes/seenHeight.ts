@@ -1,7 +1,7 @@
 /**
  * The nonce of a call with an idempotency key can name the newest block that its sender has seen. The chain then knows
  * whether the attempt was made before a failure of the same call. Such a nonce begins with "seen", followed by six bytes
- * of the height, big-endian.
+ * of the height, big-endian. It is the height that applications see, so that it means the same after a recovery.
  */
 const MARK = [0x73, 0x65, 0x65, 0x6e];
 const HEIGHT_END = 10;

@@ -1,5 +1,5 @@
 /** The answers and outcomes of submitted transactions, and the context of the mempool's components. */
-import type { Executed, LateRefusal, Mempool } from "./mempool.ts";
+import type { LateRefusal, Mempool } from "./mempool.ts";
 import type { Core } from "../protocol/context.ts";
 
 export interface TransactionPlace {
@@ -23,7 +23,12 @@ export type SubmitAnswer =
 
 /** The outcome of a submitted transaction. `included` is not final, and may not survive a crash. */
 export type TransactionOutcome =
-  | ({ readonly status: "included" | "irreversible"; readonly id: string; readonly place: TransactionPlace } & Executed)
+  | {
+      readonly status: "included" | "irreversible";
+      readonly id: string;
+      readonly place: TransactionPlace;
+      readonly receipt: Uint8Array;
+    }
   /** The time of an irreversible block is past `expiresAt`, and the transaction is not in the chain. */
   | { readonly status: "expired"; readonly id: string };
 

@@ -1,7 +1,8 @@
 /** A client that outlives the recovery of its chain. */
 import { expect, test } from "vitest";
 import { toHex } from "../../base/bytes.ts";
-import { computeTransactionId } from "../../chain/block/transaction.ts";
+import { computeTransactionId, decodeTransaction } from "../../chain/block/transaction.ts";
+import { readSeenHeight } from "../../chain/outcomes/seenHeight.ts";
 import { genesisRoute } from "../../src/api/chain.ts";
 import { parseBinaryBatch } from "../../src/http/json/batchParser.ts";
 import { failure, json, START, VirtualNodes } from "./virtual.ts";
@@ -11,19 +12,22 @@ const [OLD, NEW] = ["a".repeat(64), "b".repeat(64)];
 /** A node whose answers to submissions do not name its chain, as on a stream. `reply` gets the number of the submission. */
 function connect(reply: (count: number, chain: { id: string; continues?: object }) => "lost" | "done" | "refused") {
   const chain = { id: OLD, continues: undefined, downUntil: 0 };
-  const seen = { ids: [] as string[], digests: [] as string[], executed: new Set<string>() };
+  const seen = { heights: [] as number[], ids: [] as string[], digests: [] as string[], executed: new Set<string>() };
   const node = ({ path, body }) => {
     if (nodes.time.now < chain.downUntil) return "down";
     const headers = { "cairn-chain": chain.id, "cairn-lifetime": "600000" };
     const application = { name: "notes", version: 1 };
     if (path === "/v1/genesis")
       return json({ ...genesisRoute.example, application, continues: chain.continues, time: START }, 200, headers);
+    if (path.startsWith("/v1/query")) return json({ result: null, height: chain.id === OLD ? 50 : 7 }, 200, headers);
     const asked = path.split("/").at(-1);
     if (seen.executed.has(asked))
       return json({ id: asked, status: "irreversible", height: 1, index: 0, chainId: OLD }, 200, headers);
     if (!path.endsWith("/batch"))
       return failure(404, "TRANSACTION_NOT_FOUND", { absentIfExpired: { from: 0, to: START + 1 } }, headers);
-    const id = toHex(computeTransactionId([...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array));
+    const bytes = [...parseBinaryBatch(Buffer.from(body))][0] as Uint8Array;
+    const id = toHex(computeTransactionId(bytes));
+    seen.heights.push(readSeenHeight(decodeTransaction(bytes).value.nonce));
     const kind = reply(seen.ids.push(id), chain);
     if (kind === "lost") return kind;
     if (kind === "refused") return json({ id, status: "invalid", error: { code: "SIGNATURE_INVALID", message: "no" } });
@@ -46,6 +50,18 @@ test("A call that the recovered chain refuses at once is signed for that chain",
   const { seen, call } = connect((count, chain) => (count === 1 ? (recover(chain), "refused") : "done"));
   expect(await call()).toMatchObject({ status: "irreversible" });
   expect(new Set(seen.digests).size).toBe(2);
+});
+
+test.each([
+  [60, 50],
+  [40, 40],
+])("An attempt that is signed again for a chain that continues block %i has seen block %i", async (last, height) => {
+  const continues = { chainId: OLD, applicationHeight: last };
+  const { nodes, seen, open } = connect((count, chain) =>
+    count === 1 ? (Object.assign(chain, { id: NEW, continues }), "refused") : "done",
+  );
+  for (const idempotencyKey of ["under way", "later"]) await nodes.run(open().outcome({ add: {} }, { idempotencyKey }));
+  expect(seen.heights).toEqual([50, height, last + 7]);
 });
 
 test("A node that refuses a signature gets no second one for the same chain", async () => {

@@ -25,8 +25,8 @@ export const OUTCOMES: readonly MutationSpec[] = [
     tag: "O3",
     name: "an attempt from just before a failure still runs",
     file: "chain/outcomes/callRecords.ts",
-    find: "readSeenHeight(nonce) < lastFailure.block",
-    replace: "readSeenHeight(nonce) < lastFailure.block - 1",
+    find: "readSeenHeight(nonce) < lastFailure.height",
+    replace: "readSeenHeight(nonce) < lastFailure.height - 1",
     tests: OF_CHAIN,
   },
   {

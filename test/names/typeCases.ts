@@ -149,12 +149,13 @@ if (text) keyed = keyed.idempotencyKeys();
 if (request && "input" in request) request.missing satisfies number;
 let [checked, unchecked] = [collection(z.number()), collection<number>()];
 [checked, unchecked] = [unchecked, checked];
+type CallCode = "IDEMPOTENCY_KEY_CONFLICT" | "REQUEST_DECLINED" | "REQUEST_WITHDRAWN" | "REQUEST_EXPIRED" | "REQUEST_VOID";
 const payers = [
   new CairnClient("").for(application("a", {}).failures("POOR").idempotencyKeys().operation("pay", id, () => 1)),
   new CairnClient("").for(application("a", {}).idempotencyKeys().failures("POOR").operation("pay", id, () => 1)),
 ] as const;
-true satisfies Equal<ReturnType<(typeof payers)[0]["codeOf"]>, "POOR" | "IDEMPOTENCY_KEY_CONFLICT" | undefined>;
-true satisfies Equal<ReturnType<(typeof payers)[1]["codeOf"]>, "POOR" | "IDEMPOTENCY_KEY_CONFLICT" | undefined>;
+true satisfies Equal<ReturnType<(typeof payers)[0]["codeOf"]>, "POOR" | CallCode | undefined>;
+true satisfies Equal<ReturnType<(typeof payers)[1]["codeOf"]>, "POOR" | CallCode | undefined>;
 const paid = testChain(keyed.idempotencyKeys()).as().pay({ id: "a" }).result;
 true satisfies Equal<typeof paid, number>;
 const payer = testChain(keyed).as("ann");

@@ -24,7 +24,8 @@ function openChain(rules = 9) {
     state,
     height: 0,
     time: 20_000 * DAY_MS,
-    chainId: "11".repeat(32),
+    /** Number of blocks before a recovery. */
+    applicationHeight: 0,
     isEmpty: false,
     writtenKey: "paid",
     countRecords: () => state.range(`${RECORD_PREFIX}0`, `${RECORD_PREFIX}:`, Infinity).length,
@@ -32,9 +33,19 @@ function openChain(rules = 9) {
     submit(payload: string, seenHeight?: number, author: string | null = "aa".repeat(32)) {
       const versions = { rules, application: 1 };
       const sets = makeSingleSet(makeConfiguration(["ab".repeat(32)], versions));
-      const { chainId, time } = chain;
+      const { applicationHeight, time } = chain;
+      const chainId = "11".repeat(32);
       const limits = { ...testGenesis().limits, transactionBytes: 100_000 };
-      const setting = { application, engine: "raft", limits, versions, chainId, state, isTrial: true };
+      const setting = {
+        application,
+        engine: "raft",
+        limits,
+        versions,
+        chainId,
+        applicationHeight,
+        state,
+        isTrial: true,
+      };
       const block = new BlockExecution(
         { ...setting, duplicates: new DuplicateWindow(0) },
         { height: ++chain.height, time, parentTime: time - 1, view: 1, sets, setsBefore: sets },
@@ -105,8 +116,12 @@ test("A failure decides the attempts whose senders had not seen its block, and n
   expect(chain.submit(toPayload("seen"), height)).toBe('{"pay":{}}');
   expect(chain.submit(toPayload("seen"), height - 1)).toMatch(USED);
   expect(chain.submit(toPayload("unmarked"))).toBe('{"pay":{}}');
-  chain.chainId = "22".repeat(32);
-  expect(chain.submit(toPayload("recovered"), 0)).toBe('{"pay":{}}');
+  chain.applicationHeight = 1_000;
+  expect(chain.submit(toPayload("recovered"), 0)).toBe(failure);
+  chain.isEmpty = true;
+  chain.submit(toPayload("recovered"), 1_000);
+  chain.isEmpty = false;
+  expect(chain.submit(toPayload("recovered"), 1_000)).toBe(failure);
 });
 
 test.each(Array.from({ length: 9 }, (_, day) => day))(

@@ -1,7 +1,7 @@
 /** Clients and commands repeat keyed calls at a running node. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { toHex } from "../../../base/bytes.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
@@ -300,6 +300,15 @@ test.each([
   };
   expect(await connect(ann, breaking).submit.pay({ to: "lost" }, options)).toEqual(first);
   expect(submissions).toBe(2);
+});
+
+test("A repetition that a node has accepted, and then refuses for its key, is not reported as refused", async () => {
+  const onRefusal = vi.fn();
+  const pay = (through?: Fetch) =>
+    connect(ann, through).submit.pay({ to: "raced" }, { idempotencyKey: "raced", onRefusal });
+  const first = await pay();
+  expect(await pay(changeReplies(({ id, error }) => ({ id, status: "pending", refusal: error })))).toEqual(first);
+  expect(onRefusal).not.toHaveBeenCalled();
 });
 
 test("prepare and cairn call end at their deadlines while the signer does not answer", async () => {
