@@ -143,6 +143,7 @@ const ANSWER_SCHEMAS = {
       status: { ...TEXT, enum: ["done", "waiting", "pruned"] },
       id: TEXT,
       height: INTEGER,
+      chainId: TEXT,
       result: {},
       request: TEXT,
       missing: INTEGER,

@@ -21,7 +21,7 @@ const LENIENT_FILES = {
     "accounts/chains/verifier.ts",
     "client/submit/keyedOperations.ts",
     "directory/genesisFile.ts",
-    "node/{reads/dryRun,reads/predecessorTransactions,queries/outcomeQueries}.ts",
+    "node/{reads/dryRun,queries/outcomeQueries}.ts",
   ],
   "Modules and their manifests are read as Node.js reads them.": ["runtime/packing/*.ts"],
   "The parsed value is checked against a hash.": ["client/sealed/index.ts"],

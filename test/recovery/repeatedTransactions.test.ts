@@ -52,14 +52,14 @@ function sign(transaction: Transaction, chainId: string): Uint8Array {
 }
 
 /** Makes a chain whose first block has an unsigned and a signed transaction. Its second block is an hour ahead. */
-async function makeOldChain(name: string) {
+async function makeOldChain(name: string, fields: Partial<Transaction> = {}) {
   const time = Date.now() - HOUR_MS;
   const plan = { name, rules: RULES_VERSION, producers: 1, followers: 0, basePort, hosts: ["127.0.0.1"], time };
   expect(createNetwork(join(root, name), { ...plan, engine: "raft" })).toMatchObject({ ok: true });
   const { dir, genesis, key } = readDirectory(`${name}/node0`);
   const puts: Transaction[] = [];
   const makeTransaction = (each: string, blockTime: number): Uint8Array => {
-    const put = toPut(each, blockTime + genesis.limits.expiryAheadMs);
+    const put = { ...toPut(each, blockTime + genesis.limits.expiryAheadMs), ...fields };
     return puts.push(put) === 1 ? encodeTransaction(put) : sign(put, genesis.chainId);
   };
   const options = { dir, genesis, keys: [key], view: 1, blockIntervalMs: HOUR_MS, makeTransaction };
@@ -102,6 +102,17 @@ async function start(dir: string) {
     lookUp: (bytes: Uint8Array) => ask(`/${toHex(computeTransactionId(bytes))}`),
   };
 }
+
+test("A call with an idempotency key that is signed again is left to its record, which has the first id", async () => {
+  const { chainId, signed } = await makeOldChain("keyed", {
+    payload: utf8('[{"pay":{}},{"cairn.idempotencyKey":"a"}]'),
+  });
+  const next = await startSuccessor("keyed/node0", "after keyed", "--reset-time");
+  const copy = sign(signed, next.chainId);
+  await next.post(copy);
+  expect(await next.lookUp(copy)).toMatchObject({ httpStatus: 404 });
+  expect(await next.lookUp(sign(signed, chainId))).toMatchObject({ httpStatus: 200, chainId });
+});
 
 test("A transaction that is signed again gets its first outcome, also after a second recovery", async () => {
   const { chainId, signed } = await makeOldChain("copies");

@@ -18,8 +18,7 @@ import { BoundedMap } from "../../../base/boundedMap.ts";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { type Decoded, hash, message, repeated, uint } from "../../../base/codec.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
-import { splitKey } from "../../../chain/outcomes/keyedCalls.ts";
-import { decodeJson, readOperations } from "../../application/json.ts";
+import { readKeyedPayload } from "../../../chain/outcomes/keyedPayload.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";
@@ -342,24 +341,31 @@ export class PredecessorChains {
     return this.#transactions?.find(id) ?? this.#copies.get(toHex(id));
   }
 
-  /** Finds an encoded transaction in the earlier chains, with any signature. Throws a system error. */
+  /**
+   * Finds an encoded transaction in the earlier chains, with any signature. The copy of a call with an idempotency key is left
+   * to the key's record, which has the first id. Throws a system error.
+   */
   findCopy(bytes: Uint8Array): EarlierTransaction | undefined {
     const id = computeTransactionId(bytes);
     const same = this.find(id);
     const contentId = same === undefined ? computeContentId(bytes) : undefined;
     const copied = contentId && this.#transactions?.find(contentId);
-    if (copied !== undefined) this.#copies.set(toHex(id), copied);
-    return same ?? copied;
+    if (copied === undefined || hasKey(bytes)) return same;
+    this.#copies.set(toHex(id), copied);
+    return copied;
   }
 
   /** Whether an encoded transaction may have run unknown to this node, and nothing would keep it from running again. */
   mayRunAgain(bytes: Uint8Array): boolean {
     const decoded = decodeTransaction(bytes);
     if (!decoded.ok || decoded.value.expiresAt > this.#uncertainThrough) return false;
-    const { payload } = decoded.value;
-    const operations = readOperations(decodeJson(payload));
-    return !isProducerChange(payload) && !(operations.ok && splitKey(operations.value));
+    return !isProducerChange(decoded.value.payload) && !hasKey(bytes);
   }
+}
+
+function hasKey(bytes: Uint8Array): boolean {
+  const decoded = decodeTransaction(bytes);
+  return decoded.ok && readKeyedPayload(decoded.value.payload, decoded.value.author) !== undefined;
 }
 
 type ReadBytes = (position: number, length: number) => Buffer;

@@ -80,11 +80,11 @@ test.each(["included", "irreversible"])(
   },
 );
 
-test("A node that is cut off gives a repetition its receipt, and warns that the request may have ended", async () => {
+test("A node that is cut off does not tell a repetition that its request still waits", async () => {
   const { bytes } = await producer.client.for(payments, { signer: ann }).prepare({ refund: { to: "cut off" } });
   const client = new CairnClient(http.url);
   const first = await client.submit(bytes);
   for (const socket of upstream) socket.pause();
-  const again = await client.submit(bytes, { timeoutMs: 3_000 });
-  expect(again).toEqual({ ...first, warning: expect.stringContaining("may have ended") });
+  const unknown = { code: "OUTCOME_UNKNOWN", details: { id: first.id } };
+  await expect(client.submit(bytes, { timeoutMs: 3_000 })).rejects.toMatchObject(unknown);
 });

@@ -12,7 +12,8 @@ import {
 } from "../../../src/cli/producers/formatUpgradeTrials.ts";
 import { listTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
 import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
-import { describeRequestNow, requireExpectedRequest } from "../../../src/gateway/requests.ts";
+import { updateRequests } from "../../../src/client/submit/requestUpdates.ts";
+import { requireExpectedRequest } from "../../../src/gateway/requests.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { underRules8 } from "../../application/earlierRules.ts";
 import { foundState, tryCode } from "./trialFixture.ts";
@@ -486,13 +487,14 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
     expect(after.state.paid.get("request")).toBeUndefined();
   });
 
-  test("A gateway calls a void request final only once earlier code cannot revive it", async () => {
+  test("A repetition calls a void request ended only once earlier code cannot revive it", async () => {
     const { chain, request } = begin();
     const after = chain.upgrade(defineDesk(RENAMED), { finish: false });
-    const query = async (name: string, input: never) => (name === "requestStatus" ? after.query[name](input) : null);
+    const query = async (name: string, input: never) =>
+      /request/.test(name) ? after.query.requestStatus(input) : null;
     const gateway = { query } as never;
-    const repeatCall = () => describeRequestNow(gateway, { request } as never, 0);
-    expect(await repeatCall()).toMatchObject({ status: 202, body: { request, blockedBy: "INVALID_INPUT" } });
+    const repeatCall = () => updateRequests({ receipt: {}, waiting: [{ request }] }, query);
+    expect(await repeatCall()).toEqual({ receipt: {}, waiting: [{ request, blockedBy: "INVALID_INPUT" }] });
 
     const caller = { mayCall: () => true, signer: {} } as never;
     const check = (input: object) =>
@@ -500,7 +502,7 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
     await expect(check({ ...INPUT, amount: 1 })).rejects.toThrow("another operation or input");
     await check(INPUT);
     after.as("bob").approve({ request });
-    await expect(repeatCall()).rejects.toMatchObject({ answer: { status: 400, body: { code: "REQUEST_VOID" } } });
+    expect(await repeatCall()).toMatchObject({ ended: [{ request, status: "void" }] });
   });
 
   test("The trial does not advise keepRequests for kept requests that the new version refuses", () => {
