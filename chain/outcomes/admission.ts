@@ -4,6 +4,7 @@ import type { Application, Checked, ScreenContext, StateView } from "../executio
 import { findCallRecords } from "./callRecords.ts";
 import { describeUsedKey } from "./keyedCalls.ts";
 import { readKeyedPayload } from "./keyedPayload.ts";
+import { hashOperations } from "./operationsHash.ts";
 import { keepsOutcomes, type RecordReader } from "./recordStore.ts";
 
 /**
@@ -22,7 +23,11 @@ export function checkPayload(
   const keyed = keepsOutcomes(application, rules) ? readKeyedPayload(whole, author) : undefined;
   if (keyed?.ok === false) return keyed;
   const success = keyed && findCallRecords(finalState, keyed.value, time).success;
-  if (keyed && success) return err({ code: "TRANSACTION_FAILED", message: describeUsedKey(success, keyed.value.hash) });
+  if (keyed && success)
+    return err({
+      code: "TRANSACTION_FAILED",
+      message: describeUsedKey(success, hashOperations(keyed.value.operations)),
+    });
   const payload = keyed?.value.payload ?? whole;
   return application.screen?.(payload, state, context) ?? application.check(payload, state, version, rules, time);
 }

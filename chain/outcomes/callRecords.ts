@@ -7,9 +7,10 @@ import type { StateAccess } from "../execution/application.ts";
 import { findLibraryRecord } from "../legacy/libraryKeys.ts";
 import { encodeTextPart } from "../state/keyParts.ts";
 import { describeUsedKey, type KeyUse } from "./keyedCalls.ts";
+import { hashOperations } from "./operationsHash.ts";
 import type { KeyedPayload } from "./keyedPayload.ts";
 import { listOwners } from "./keyOwners.ts";
-import { type OutcomeRecord, readRecords, type RecordReader, writeRecord } from "./recordStore.ts";
+import { type OutcomeRecord, readCalendar, readRecords, type RecordReader, writeRecord } from "./recordStore.ts";
 import { readSeenHeight } from "./seenHeight.ts";
 
 /** The place of a transaction that is being executed, and the time of its block, ms. */
@@ -32,9 +33,11 @@ export function findCallRecords(
   const owners = listOwners(state, author, time);
   const ownedKeys = owners.map((owner) => encodeTextPart(owner) + encodeTextPart(key));
   const names = ownedKeys.map((ownedKey) => `k${ownedKey}`);
-  const records = readRecords(state, names).sort((a, b) => b.height - a.height);
+  const calendar = readCalendar(state);
+  const records = readRecords(state, names, calendar).sort((a, b) => b.height - a.height);
+  const earlier = calendar.lacksLibraryKeys ? undefined : findLibraryRecord(state, ownedKeys, time);
   return {
-    success: records.find(({ receipt }) => !isFailureReceipt(receipt)) ?? findLibraryRecord(state, ownedKeys, time),
+    success: records.find(({ receipt }) => !isFailureReceipt(receipt)) ?? earlier,
     lastFailure: records.find(({ receipt }) => isFailureReceipt(receipt)),
     name: names[0] as string,
   };
@@ -53,10 +56,11 @@ export function executeAttempt(
   execute: (payload: Uint8Array) => Uint8Array,
 ): Uint8Array {
   const { success, lastFailure, name } = findCallRecords(state, call, place.time);
+  const hash = hashOperations(call.operations);
   if (success !== undefined)
-    return encodeFailure({ code: "TRANSACTION_FAILED", message: describeUsedKey(success, call.hash) });
+    return encodeFailure({ code: "TRANSACTION_FAILED", message: describeUsedKey(success, hash) });
   if (lastFailure !== undefined && readSeenHeight(nonce) < lastFailure.height) return lastFailure.receipt.slice();
   const receipt = execute(call.payload);
-  writeRecord(state, name, { ...place, hash: call.hash, receipt }, place.time);
+  writeRecord(state, name, { ...place, hash, receipt }, place.time);
   return receipt;
 }

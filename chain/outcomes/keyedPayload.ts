@@ -1,10 +1,9 @@
 /** Separates an idempotency key from the payload that the application gets [O1]. */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { sha256Hex } from "../../base/hash.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ApplicationRefusal } from "../execution/application.ts";
-import { IDEMPOTENCY_KEY, isValidKey, KEY_RULE, toCanonicalText } from "./keyedCalls.ts";
-import { decodeJson, findNonJsonValueAt, readOperations } from "./operationsJson.ts";
+import { IDEMPOTENCY_KEY, isValidKey, KEY_RULE } from "./keyedCalls.ts";
+import { decodeJson, findNonJsonValueAt, type NamedValue, readOperations } from "./operationsJson.ts";
 
 const OPENING_BRACE = 0x7b;
 /** The key's element with the comma before it, at the end of a payload. */
@@ -18,8 +17,7 @@ export interface KeyedPayload {
   readonly key: string;
   /** The payload without the key, in its own spelling. A single operation is not in a list. */
   readonly payload: Uint8Array;
-  /** Hash of the operations, as in a `KeyUse`. */
-  readonly hash: string;
+  readonly operations: readonly NamedValue[];
 }
 
 /** Returns undefined if a transaction has no key, and a refusal if its key cannot protect it. */
@@ -42,7 +40,6 @@ export function readKeyedPayload(
     return err({ code: "NOT_SIGNED", message: "an idempotency key needs a signed transaction" });
   const lost = findNonJsonValueAt(json, 0);
   if (lost !== undefined) return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON${lost}` });
-  const operations = text.slice(text.indexOf("[") + 1, -element.length);
-  const hash = sha256Hex(utf8(toCanonicalText(elements.value.slice(0, count))));
-  return ok({ author, key, payload: utf8(count === 1 ? operations : `[${operations}]`), hash });
+  const own = text.slice(text.indexOf("[") + 1, -element.length);
+  return ok({ author, key, payload: utf8(count === 1 ? own : `[${own}]`), operations: elements.value.slice(0, count) });
 }

@@ -7,6 +7,7 @@
  */
 import { bool, bytes, type Decoded, hash, message, uint } from "../../base/codec.ts";
 import type { Application, StateAccess, StateView } from "../execution/application.ts";
+import { hasLibraryKeys } from "../legacy/libraryKeys.ts";
 import { CALL_RECORD_RULES } from "../versions.ts";
 
 export const RECORD_PREFIX = "\0cairn/outcomes/";
@@ -25,6 +26,8 @@ export const calendarMessage = message("OutcomeCalendar", {
   lastDay: uint(2),
   /** Whether lapsed records may be left. */
   hasLapsed: bool(3),
+  /** Whether the library's keys from before version 9 of the rules were all gone on that day, so that no call seeks them. */
+  lacksLibraryKeys: bool(4),
 });
 
 export const outcomeRecordMessage = message("OutcomeRecord", {
@@ -41,6 +44,7 @@ export const outcomeRecordMessage = message("OutcomeRecord", {
 });
 
 export type OutcomeRecord = Decoded<typeof outcomeRecordMessage>;
+type Calendar = Decoded<typeof calendarMessage>;
 export type RecordReader = Pick<StateView, "get">;
 
 /** The key-value application has no reserved keys, and so no records. */
@@ -49,8 +53,12 @@ export function keepsOutcomes({ usesAllKeys }: Pick<Application, "usesAllKeys">,
 }
 
 /** Returns the newest record of each of these names that has one. */
-export function readRecords(state: RecordReader, names: readonly string[]): OutcomeRecord[] {
-  const generation = toGeneration(readCalendar(state).days);
+export function readRecords(
+  state: RecordReader,
+  names: readonly string[],
+  { days } = readCalendar(state),
+): OutcomeRecord[] {
+  const generation = toGeneration(days);
   const [present, previous] = [toPrefix(generation), generation > 0 && toPrefix(generation - 1)];
   return names.flatMap((name) => {
     const value = state.get(present + name) ?? (previous && state.get(previous + name));
@@ -70,14 +78,15 @@ export function writeRecord(state: StateAccess, name: string, record: OutcomeRec
   const lapsed = mayHaveLapsed ? state.range(toPrefix(0), toPrefix(generation - 1), REMOVALS_PER_RECORD) : [];
   for (const { key } of lapsed) state.delete(key);
   const hasLapsed = lapsed.length > 0;
-  if (lastDay !== before.lastDay || hasLapsed !== before.hasLapsed)
-    state.put(RECORD_PREFIX, calendarMessage.encode({ days, lastDay, hasLapsed }));
+  if (lastDay === before.lastDay && hasLapsed === before.hasLapsed) return;
+  const lacksLibraryKeys = !hasLibraryKeys(state);
+  state.put(RECORD_PREFIX, calendarMessage.encode({ days, lastDay, hasLapsed, lacksLibraryKeys }));
 }
 
-function readCalendar(state: RecordReader): Decoded<typeof calendarMessage> {
+export function readCalendar(state: RecordReader): Calendar {
   const value = state.get(RECORD_PREFIX);
   const decoded = value && calendarMessage.decode(value);
-  return decoded?.ok ? decoded.value : { days: 0, lastDay: 0, hasLapsed: false };
+  return decoded?.ok ? decoded.value : { days: 0, lastDay: 0, hasLapsed: false, lacksLibraryKeys: false };
 }
 
 function toGeneration(days: number): number {

@@ -3,12 +3,11 @@
  * the chain records that under the request's id. It knows the requests by the fixed events of accounts.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { sha256Hex } from "../../base/hash.ts";
 import { isHexId } from "../../base/jsonGuards.ts";
 import type { StateAccess } from "../execution/application.ts";
 import type { RecordPlace } from "./callRecords.ts";
 import { findExecution } from "./executedApproval.ts";
-import { toCanonicalText } from "./keyedCalls.ts";
+import { hashOperations } from "./operationsHash.ts";
 import { decodeJson, findNonJsonValueAt } from "./operationsJson.ts";
 import { type OutcomeRecord, readRecords, type RecordReader, writeRecord } from "./recordStore.ts";
 
@@ -37,7 +36,7 @@ export function recordEndedRequests(state: StateAccess, receipt: Uint8Array, get
   for (const { request, status, approvedBy, operation, input } of ends.values()) {
     if (!isHexId(request) || typeof status !== "string" || typeof operation !== "string") continue;
     const approval = status === "executed" && { approvedBy, missing: 0, ...findExecution(result, request) };
-    const hash = sha256Hex(utf8(toCanonicalText([{ name: operation, value: input }])));
+    const hash = hashOperations([{ name: operation, value: input }]);
     const place = getPlace();
     const record = { ...place, hash, receipt: utf8(JSON.stringify({ status, request, ...approval })) };
     writeRecord(state, `r${request}`, record, place.time);

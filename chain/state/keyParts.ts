@@ -11,7 +11,7 @@ const numberView = new DataView(new ArrayBuffer(8));
 
 /** Encodes well-formed text with its tag and its terminator. */
 export function encodeTextPart(text: string): string {
-  return TEXT_TAG + escapeText(text) + TEXT_TERMINATOR;
+  return TEXT_TAG + (/[^ -~]/.test(text) ? escapeText(text) : text) + TEXT_TERMINATOR;
 }
 
 export function escapeText(text: string): string {

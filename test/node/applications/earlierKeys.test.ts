@@ -31,7 +31,7 @@ test("A call from before the vote has its result while a node has its block, and
   const { result } = await approve(opened);
 
   for (const rules of [8, 9]) {
-    if (rules === 9) await node.upgrade(9);
+    if (rules === 9) await node.upgrade(9).then(() => call("pay", "first of rules 9"));
     expect(await call("pay", "a")).toEqual(paid);
     expect(await call("refund", "b")).toMatchObject({ id: opened.id, result });
     expect(await call("refund", "c")).toEqual(straddling);
