@@ -301,3 +301,10 @@ describe("the state hash from version 3 of the rules on", () => {
     },
   );
 });
+
+it("A past state has the keys that a later block has deleted from the tree", () => {
+  const state = filled(50);
+  execute(state, 1, { other: "1" });
+  const { undo } = execute(state, 2, { k5: null });
+  expect([state.get("k5"), state.getPastValue("k5", [undo])]).toEqual([undefined, utf8("5")]);
+});
