@@ -210,9 +210,10 @@ async function prune({ chain, random }: Scene): Promise<ActionFacts> {
   if (chain.aheadUntil > Date.now()) return { detail: "nothing can be pruned" };
   await chain.stopAll();
   const pruned = random.shuffled(chain.nodes).slice(0, random.integer(1, chain.nodes.length));
-  const pruning = ["storage.keepBlocks=2", "storage.snapshotSeconds=10"];
+  // A node prunes only behind a snapshot that a quorum has signed, so the others make the same snapshots.
+  const common = ["production.blockTransactions=1", "storage.snapshotSeconds=10"];
   for (const node of chain.nodes)
-    chain.settings.set(node, ["production.blockTransactions=1", ...(pruned.includes(node) ? pruning : [])]);
+    chain.settings.set(node, pruned.includes(node) ? [...common, "storage.keepBlocks=2"] : common);
   await Promise.all(chain.nodes.map((node) => chain.start(node)));
   await chain.awaitReady();
   const [first] = chain.producers;
