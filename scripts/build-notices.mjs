@@ -28,7 +28,7 @@ const folders = [
   ...readFileSync(process.argv[2], "utf8").trim().split("\n"),
   ...own.bundleDependencies.flatMap((name) => withDependencies(resolvePackage(name, root))),
   // scripts/build-runtime.mjs copies its binary.
-  resolvePackage("quickjs-wasi", root),
+  resolvePackage("quickjs-wasi-3.7.1", root),
 ];
 const toPurl = ({ name, version }) => `pkg:npm/${name.replace("@", "%40")}@${version}`;
 const byPurl = new Map(folders.map((folder) => [toPurl(readManifest(folder)), folder]));

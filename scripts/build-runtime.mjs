@@ -17,7 +17,7 @@ Copyright (c) 2023-2026 Saúl Ibarra Corretgé
 
 const compiled = new URL("../dist/src/runtime/isolation/runtime.js", import.meta.url);
 const { buildRuntime, METERED_FILE, QUICKJS_FILE } = await import(compiled.href);
-const original = new URL(import.meta.resolve("quickjs-wasi/quickjs.wasm"));
+const original = new URL(import.meta.resolve("quickjs-wasi-3.7.1/quickjs.wasm"));
 copyFileSync(original, QUICKJS_FILE);
 writeFileSync(new URL("quickjs.LICENSE", QUICKJS_FILE), NOTICE + readFileSync(new URL("LICENSE", original), "utf8"));
 writeFileSync(METERED_FILE, buildRuntime());

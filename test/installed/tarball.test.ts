@@ -28,7 +28,7 @@ function listCopiedPackages(): string[] {
 
 test("The list of libraries and their notices are those of the copies in the tarball", () => {
   const listed = JSON.parse(read("dist/sbom.cdx.json")).components.map(({ name, version }) => `${name} ${version}`);
-  const quickJs = JSON.parse(read("node_modules/quickjs-wasi/package.json", REPOSITORY));
+  const quickJs = JSON.parse(read("node_modules/quickjs-wasi-3.7.1/package.json", REPOSITORY));
   expect(listed.toSorted()).toEqual([...listCopiedPackages(), `${quickJs.name} ${quickJs.version}`].sort());
   const notices = read("dist/THIRD-PARTY-LICENSES").split(/^-{80}$/m);
   expect(notices.map((notice) => notice.trim().split("\n")[0])).toEqual(listed);

@@ -54,7 +54,7 @@ export const METERED_FILE = new URL("runtime.wasm", import.meta.url);
 
 function locateQuickJs(): string {
   return import.meta.url.endsWith(".ts")
-    ? createRequire(import.meta.url).resolve("quickjs-wasi/quickjs.wasm")
+    ? createRequire(import.meta.url).resolve("quickjs-wasi-3.7.1/quickjs.wasm")
     : fileURLToPath(QUICKJS_FILE);
 }
 
