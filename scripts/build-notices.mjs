@@ -27,8 +27,10 @@ const withDependencies = (folder) => [
 const folders = [
   ...readFileSync(process.argv[2], "utf8").trim().split("\n"),
   ...own.bundleDependencies.flatMap((name) => withDependencies(resolvePackage(name, root))),
-  // scripts/build-runtime.mjs copies its binary.
-  resolvePackage("quickjs-wasi-3.7.1", root),
+  // scripts/build-runtime.mjs copies their binaries.
+  ...Object.keys(own.devDependencies)
+    .filter((name) => name.startsWith("quickjs-wasi"))
+    .map((name) => resolvePackage(name, root)),
 ];
 const toPurl = ({ name, version }) => `pkg:npm/${name.replace("@", "%40")}@${version}`;
 const byPurl = new Map(folders.map((folder) => [toPurl(readManifest(folder)), folder]));

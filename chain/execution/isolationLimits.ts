@@ -3,9 +3,6 @@
  * itself, so work in built-in functions and packages counts, too. Results depend on the runtime and on all limits.
  */
 
-/** SHA-256 of the runtime: `quickjs.wasm` of the package quickjs-wasi 3.7.1, as `src/runtime/isolation/runtime.ts` rewrites it. */
-export const RUNTIME_HASH = "089a8e0ebbad70ce6438e79ca53f3438a9165b48e8032f907047d4d7e53b6613";
-
 /** Step limit of a transaction, a query, a check, or a migration from one `yield` to the next. */
 export const CALL_STEPS_MAX = 100_000_000;
 

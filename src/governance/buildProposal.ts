@@ -2,15 +2,10 @@
 import { type ChainLimits, ENGINE_NAMES, type EngineName } from "../../chain/genesis.ts";
 import type { ProducerProposal } from "../../chain/producers/producerChange.ts";
 import { getTermsInForce } from "../../chain/producers/chainTerms.ts";
-import {
-  DEEP_LOADING_RULES,
-  EXPIRY_RULES,
-  ISOLATION_RULES,
-  NEWCOMER_RULES,
-  TERMS_RULES,
-} from "../../chain/versions.ts";
+import { EXPIRY_RULES, NEWCOMER_RULES, TERMS_RULES } from "../../chain/versions.ts";
 import { describeUpgradeRetry } from "../application/faultMessages.ts";
 import type { NodeStatus, Producers } from "../client/responseGuards.ts";
+import { getRulesNeeded } from "../runtime/loading/packedFile.ts";
 import { Failure } from "../system/failure.ts";
 import { toPrintable } from "../system/displayText.ts";
 import type { NodeContext } from "./proposalSafetyChecks.ts";
@@ -150,23 +145,22 @@ function buildCodeFields(
   wanted: RequestedChanges,
 ): Pick<ProducerProposal, "code" | "applicationVersion" | "rulesVersion"> {
   if (wanted.application === undefined) return {};
-  const { code, version, isIsolated, loadsDeeply } = readPackedFile(wanted.application);
+  const packed = readPackedFile(wanted.application);
+  const { code, version, isIsolated } = packed;
   const refuse = (...lines: string[]): never => {
     throw new Failure("refused", `--application ${wanted.application}: ${lines.join("\n")}`);
   };
   const { rules, application } = now.versions;
   const { skippedVersion = 0, terms } = now;
-  const [needed, what] = loadsDeeply
-    ? [DEEP_LOADING_RULES, "code that nests so many calls while it loads"]
-    : [TERMS_RULES, "code"];
-  if (rules < needed)
+  if (rules < TERMS_RULES)
     refuse(
-      `the chain has version ${rules} of the rules, and names ${what} from version ${needed} on`,
+      `the chain has version ${rules} of the rules, and names code from version ${TERMS_RULES} on`,
       "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade",
     );
   if (code === terms.code) refuse("this code is in force already");
   if (version < application) refuse(`it has version ${version}, and version ${application} is in force`);
-  const fields = { code, ...(isIsolated && rules < ISOLATION_RULES && { rulesVersion: ISOLATION_RULES }) };
+  const needed = getRulesNeeded(packed);
+  const fields = { code, ...(rules < needed && { rulesVersion: needed }) };
   if (version > Math.max(application, skippedVersion)) return { ...fields, applicationVersion: version };
   if (skippedVersion > application)
     refuse(`the chain has skipped version ${skippedVersion}`, describeUpgradeRetry(skippedVersion, application));

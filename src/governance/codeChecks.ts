@@ -10,6 +10,7 @@ import { nodesRoute } from "../api/node.ts";
 import { codeRoute } from "../api/upgrade.ts";
 import { callRoute } from "../client/callRoute.ts";
 import { findCode } from "../directory/codeFiles.ts";
+import { getRulesNeeded } from "../runtime/loading/packedFile.ts";
 import type { Concern } from "./safetyConcern.ts";
 import { pollForCode } from "./pollForCode.ts";
 
@@ -36,8 +37,10 @@ export async function* findCodeConcerns(
   const [file] = signers.flatMap(({ dir }) => findCode(dir, code) ?? []);
   const { application: inForce, rules } = now.versions;
   if (file !== undefined && file.version < inForce) yield { code: "CODE_OUTDATED", version: file.version, inForce };
-  const mayIsolate = (rulesVersion ?? rules) >= ISOLATION_RULES;
-  if (file?.isIsolated === true && !mayIsolate) yield { code: "ISOLATION_NEEDS_RULES", rules };
+  const proposedRules = rulesVersion ?? rules;
+  if (file !== undefined && proposedRules < getRulesNeeded(file))
+    yield { code: "CODE_NEEDS_RULES", rules: proposedRules, needed: getRulesNeeded(file) };
+  const mayIsolate = proposedRules >= ISOLATION_RULES;
   // Nodes fetch code only from other nodes. If no signer's directory has a node, the queried node must have the file.
   if (
     signers.length > 0 &&

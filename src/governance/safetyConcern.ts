@@ -15,7 +15,7 @@ export type Concern =
   | { readonly code: "BYZANTINE_TRUSTED"; readonly engine: EngineName; readonly accused: readonly ProducerEntry[] }
   | { readonly code: "VERSIONS_LACKING"; readonly lacking: readonly LackingVersion[] }
   | { readonly code: "CODE_OUTDATED"; readonly version: number; readonly inForce: number }
-  | { readonly code: "ISOLATION_NEEDS_RULES"; readonly rules: number }
+  | { readonly code: "CODE_NEEDS_RULES"; readonly rules: number; readonly needed: number }
   /** The proposed application file is known to exist only on the signer's computer, and not on a node. */
   | { readonly code: "CODE_NOT_AT_NODE" }
   | { readonly code: "CODE_NOT_INSTALLED"; readonly producers: readonly ProducerEntry[] }
@@ -47,7 +47,7 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   BYZANTINE_TRUSTED: "unsafe",
   VERSIONS_LACKING: "unsafe",
   CODE_OUTDATED: "fatal",
-  ISOLATION_NEEDS_RULES: "fatal",
+  CODE_NEEDS_RULES: "fatal",
   CODE_NOT_AT_NODE: "fatal",
   CODE_NOT_INSTALLED: "notice",
   CODE_LACKS_QUORUM: "notice",

@@ -2,6 +2,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { RUNTIMES } from "../../chain/execution/runtimes.ts";
 import { reservePorts, scratchDirectory } from "../fixtures/resources.ts";
 import { REPOSITORY, sharedTarball, Shell } from "./user.ts";
 
@@ -28,8 +29,8 @@ function listCopiedPackages(): string[] {
 
 test("The list of libraries and their notices are those of the copies in the tarball", () => {
   const listed = JSON.parse(read("dist/sbom.cdx.json")).components.map(({ name, version }) => `${name} ${version}`);
-  const quickJs = JSON.parse(read("node_modules/quickjs-wasi-3.7.1/package.json", REPOSITORY));
-  expect(listed.toSorted()).toEqual([...listCopiedPackages(), `${quickJs.name} ${quickJs.version}`].sort());
+  const runtimes = RUNTIMES.map(({ release }) => `quickjs-wasi ${release}`);
+  expect(listed.toSorted()).toEqual([...listCopiedPackages(), ...runtimes].sort());
   const notices = read("dist/THIRD-PARTY-LICENSES").split(/^-{80}$/m);
   expect(notices.map((notice) => notice.trim().split("\n")[0])).toEqual(listed);
   expect(notices.filter((notice) => !/copyright|licen[cs]e/i.test(notice))).toEqual([]);

@@ -1,5 +1,4 @@
 /** `cairn code try`: runs the trial of an upgrade on a backup, a snapshot file or a node's directory, without any key. */
-import { ISOLATION_RULES } from "../../../chain/versions.ts";
 import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import type { TrialStep, UpgradeTrial } from "../../api/upgrade.ts";
 import { findCode } from "../../directory/codeFiles.ts";
@@ -12,7 +11,7 @@ import { TrialState } from "../../node/trial/trialState.ts";
 import type { StoredChain } from "../../recovery/chainCopy.ts";
 import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
 import { loadPackedApplication } from "../../runtime/loading/loadApplication.ts";
-import { isPackedFile, type Packed, readPacked } from "../../runtime/loading/packedFile.ts";
+import { getRulesNeeded, isPackedFile, type Packed, readPacked } from "../../runtime/loading/packedFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { openProgressLine } from "../backup/progressLine.ts";
 import type { Flags } from "../code/commands.ts";
@@ -77,7 +76,7 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
     time: Math.max(Date.now(), chain.time),
     configuration: { ...chain.sets.current, ...(code !== undefined && { code }) },
     decided,
-    tried: { application: packed.version, rules: Math.max(decided.rules, ISOLATION_RULES) },
+    tried: { application: packed.version, rules: Math.max(decided.rules, getRulesNeeded(packed)) },
     hasRun: chain.codes.includes(packed.code),
     listsAll,
   };

@@ -1,6 +1,6 @@
 /** Messages for the results of a proposal's safety checks. */
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { ENGINE_RULES, ISOLATION_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
+import { ENGINE_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import type { Concern } from "../../governance/safetyConcern.ts";
 import { computeEngineFaultTolerance, describeFaultTolerance } from "../../governance/faultTolerance.ts";
 import { formatNameOrKey, toPrintable, shortenId } from "../../system/displayText.ts";
@@ -82,8 +82,8 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
           `the proposed code has version ${concern.version}, and version ${concern.inForce} is in force\n` +
           'A further version can undo it (docs/guides/repair.md, "Undo a version")',
       };
-    case "ISOLATION_NEEDS_RULES": {
-      const why = `isolated code needs version ${ISOLATION_RULES} of the rules, and the proposal keeps version ${concern.rules}`;
+    case "CODE_NEEDS_RULES": {
+      const why = `the code needs version ${concern.needed} of the rules, and the proposal has version ${concern.rules}`;
       return { refusal: `${why}\nPropose the file again: cairn producers propose DIR --application FILE` };
     }
     case "CODE_NOT_AT_NODE":

@@ -10,14 +10,22 @@ export interface GuestModule {
   readonly text: string;
 }
 
+export interface GuestProgram {
+  /** Hash of the runtime that the modules are packed for. Packed formats 2 and 3 name none, and mean the first runtime. */
+  readonly runtime?: string | undefined;
+  readonly entry: string;
+  readonly modules: readonly GuestModule[];
+}
+
 /** Returns the module path for a package specifier such as `cairn-ledger/application`. */
 export function toPackagePath(specifier: string): string {
   return `node_modules/${specifier.replace(/^node:/, "")}.js`;
 }
 
-export function createModuleLoader(entry: string, modules: readonly GuestModule[]): ModuleLoader {
+export function createModuleLoader({ runtime, entry, modules }: GuestProgram): ModuleLoader {
   const byPath = new Map(modules.map((each) => [each.path, each]));
   return {
+    runtime,
     entry,
     resolve(specifier, importer) {
       const { imports = {} } = byPath.get(importer) ?? {};

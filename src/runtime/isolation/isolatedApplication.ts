@@ -145,8 +145,8 @@ class IsolatedApplication implements IsolatedCallHandle {
   }
 
   get code(): IsolatedCode {
-    const { name, version, code, changesProducers, loadsDeeply, entry, modules } = this.#isolated;
-    return { name, version, code, changesProducers, loadsDeeply, entry, modules };
+    const { name, version, code, changesProducers, runtime, loadsDeeply, entry, modules } = this.#isolated;
+    return { name, version, code, changesProducers, runtime, loadsDeeply, entry, modules };
   }
 
   get tracesStops(): boolean {

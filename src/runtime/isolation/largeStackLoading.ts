@@ -8,14 +8,12 @@ import { deserialize, serialize } from "node:v8";
 import type { Result } from "../../../base/result.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { createHostFunctions } from "./hostFunctions.ts";
-import { type GuestModule, createModuleLoader } from "./guestModules.ts";
+import { type GuestProgram, createModuleLoader } from "./guestModules.ts";
 import { type Image, Machine } from "./machine.ts";
 import { CHAIN_RESOURCES } from "./wasmMetering.ts";
 import { Stopped } from "./runtimeErrors.ts";
 
-export interface Program {
-  readonly entry: string;
-  readonly modules: readonly GuestModule[];
+export interface Program extends GuestProgram {
   /** Whether the modules get {@link DEEP_STACK_FACTOR} times the usual stack while they load. */
   readonly loadsDeeply?: true | undefined;
 }
@@ -29,14 +27,15 @@ const V8_STACK_KIB = 1_000;
 const LOAD_PROCESS_PATH = import.meta.url.endsWith(".ts") ? "loadProcess.ts" : "../../../command/loadProcess.js";
 
 /** Evaluates the modules in a new QuickJS instance. Throws Stopped, or a NodeFault. */
-export function loadProgram({ entry, modules, loadsDeeply }: Program, room = CHAIN_RESOURCES): Machine {
+export function loadProgram(program: Program, room = CHAIN_RESOURCES): Machine {
   const host = createHostFunctions({}, () => undefined);
-  if (!loadsDeeply) return Machine.load(createModuleLoader(entry, modules), host, room);
+  if (!program.loadsDeeply) return Machine.load(createModuleLoader(program), host, room);
+  const { runtime, entry, modules } = program;
   const args = [
     `--stack-size=${DEEP_STACK_FACTOR * V8_STACK_KIB}`,
     fileURLToPath(new URL(LOAD_PROCESS_PATH, import.meta.url)),
   ];
-  const input = serialize({ entry, modules, isFounding: room !== CHAIN_RESOURCES } satisfies LoadRequest);
+  const input = serialize({ runtime, entry, modules, isFounding: room !== CHAIN_RESOURCES } satisfies LoadRequest);
   const ended = spawnSync(process.execPath, args, { input, env: {}, maxBuffer: Number.POSITIVE_INFINITY });
   if (ended.status !== 0) {
     const why = ended.error?.message ?? ended.signal ?? String(ended.stderr);

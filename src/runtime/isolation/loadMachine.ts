@@ -1,7 +1,7 @@
 /** Loads isolated code into a {@link Machine}, an instance of the runtime, and caches the result. */
 import { join } from "node:path";
 import { BoundedMap } from "../../../base/boundedMap.ts";
-import { CALL_STEPS_MAX, RUNTIME_HASH } from "../../../chain/execution/isolationLimits.ts";
+import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { VERSION } from "../../node/release.ts";
 import { createHostFunctions } from "./hostFunctions.ts";
 import { loadProgram, type Program } from "./largeStackLoading.ts";
@@ -32,7 +32,7 @@ function openImageCache(): MemoryImageCache | undefined {
   const { NODE_COMPILE_CACHE: folder, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
   const user = process.geteuid?.();
   if (!folder || disabled !== undefined || user === undefined || VERSION.endsWith("+source")) return undefined;
-  return new MemoryImageCache(join(folder, `images-${user}`), `${VERSION} ${RUNTIME_HASH}`);
+  return new MemoryImageCache(join(folder, `images-${user}`), VERSION);
 }
 
 /**

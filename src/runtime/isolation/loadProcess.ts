@@ -9,12 +9,12 @@ import { Machine } from "./machine.ts";
 import { CHAIN_RESOURCES, FOUNDER_RESOURCES } from "./wasmMetering.ts";
 import { Stopped } from "./runtimeErrors.ts";
 
-function load({ entry, modules, isFounding }: LoadRequest): LoadResponse {
+function load({ isFounding, ...program }: LoadRequest): LoadResponse {
   const host = createHostFunctions({}, () => undefined);
   try {
     return ok(
       Machine.load(
-        createModuleLoader(entry, modules),
+        createModuleLoader(program),
         host,
         isFounding ? FOUNDER_RESOURCES : CHAIN_RESOURCES,
         DEEP_STACK_FACTOR,

@@ -7,6 +7,7 @@
 import { isUtf8 } from "node:buffer";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { LOAD_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
+import { getRuntime } from "../../../chain/execution/runtimes.ts";
 import { type Address, type RuntimeExports, compileRuntime } from "./runtime.ts";
 import { CHAIN_RESOURCES, computeImageStart, EXCEEDED_LIMIT, PAGE_BYTES, type ResourceLimits } from "./wasmMetering.ts";
 import {
@@ -39,6 +40,8 @@ export type Host = (name: HostFunction, first: string, second: string) => string
 
 /** The ES modules of an application. */
 export interface ModuleLoader {
+  /** Hash of the runtime that the modules are packed for; undefined for the first runtime. */
+  readonly runtime: string | undefined;
   readonly entry: string;
   /** Path of the module that an import leads to. Throws Stopped if there is none. */
   resolve(specifier: string, importer: string): string;
@@ -76,6 +79,7 @@ interface RuntimeAddresses {
 
 /** A snapshot of the runtime's complete state between two calls. */
 export interface Image {
+  readonly runtime: ModuleLoader["runtime"];
   readonly memory: Uint8Array;
   readonly stackPointer: number;
   readonly places: RuntimeAddresses;
@@ -84,6 +88,7 @@ export interface Image {
 export class Machine {
   /** Steps of the last call. */
   usedSteps = 0;
+  readonly #runtimeHash: Image["runtime"];
   readonly #room: ResourceLimits;
   readonly #runtime: RuntimeExports;
   readonly #memory: Buffer;
@@ -99,9 +104,10 @@ export class Machine {
   #host: Host | undefined;
   #stepsMax = 0;
 
-  private constructor(room: ResourceLimits) {
+  private constructor(runtimeHash: Image["runtime"], room: ResourceLimits) {
+    this.#runtimeHash = runtimeHash;
     this.#room = room;
-    this.#runtime = instantiateRuntime(room, (module) => this.#createWasmImports(module));
+    this.#runtime = instantiateRuntime(runtimeHash, room, (module) => this.#createWasmImports(module));
     this.#memory = Buffer.from(this.#runtime.memory.buffer);
     this.#image = Buffer.from(this.#runtime.shadow.buffer, computeImageStart(room));
   }
@@ -146,7 +152,7 @@ export class Machine {
 
   /** Evaluates the modules of an application. Throws Stopped if they throw or reach a limit. */
   static load(modules: ModuleLoader, host: Host, room = CHAIN_RESOURCES, stackFactor = 1): Machine {
-    const machine = new Machine(room);
+    const machine = new Machine(modules.runtime, room);
     machine.#modules = modules;
     machine.#runWithLimits(LOAD_STEPS_MAX, host, () => machine.#initializeRuntime(modules), stackFactor * STACK_MAX);
     machine.#modules = undefined;
@@ -176,8 +182,8 @@ export class Machine {
     return machine;
   }
 
-  static #fromImage({ memory, stackPointer, places }: Image, room: ResourceLimits): Machine {
-    const machine = new Machine(room);
+  static #fromImage({ runtime, memory, stackPointer, places }: Image, room: ResourceLimits): Machine {
+    const machine = new Machine(runtime, room);
     machine.#places = places;
     machine.#memory.set(memory);
     machine.#runtime.pages.value = memory.length / PAGE_BYTES;
@@ -187,7 +193,7 @@ export class Machine {
 
   get image(): Image {
     const memory = this.#image.subarray(0, this.#imagePages * PAGE_BYTES);
-    return { memory, stackPointer: this.#imageStackPointer, places: this.#places };
+    return { runtime: this.#runtimeHash, memory, stackPointer: this.#imageStackPointer, places: this.#places };
   }
 
   /** Creates a second runtime instance from this one's memory snapshot. The copy cannot be reset. */
@@ -467,9 +473,13 @@ function countJsonElements(memory: Uint8Array, from: Address, length: number): n
 }
 
 /** Instantiates the runtime. Any failure is a NodeFault, because it is local to this node. */
-function instantiateRuntime(room: ResourceLimits, imports: (module: object) => Imports): RuntimeExports {
+function instantiateRuntime(
+  hash: Image["runtime"],
+  room: ResourceLimits,
+  imports: (module: object) => Imports,
+): RuntimeExports {
   try {
-    const module = compileRuntime(room);
+    const module = compileRuntime(getRuntime(hash), room);
     return new Instance(module, imports(module)).exports as RuntimeExports;
   } catch (error) {
     throw new NodeFault(`the runtime for isolated code cannot start: ${(error as Error).message}`, { cause: error });

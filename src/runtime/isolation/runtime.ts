@@ -1,10 +1,10 @@
-/** The runtime of isolated applications: QuickJS as WebAssembly, instrumented to count steps and enforce limits. */
+/** The runtimes of isolated applications: QuickJS as WebAssembly, instrumented to count steps and enforce limits. */
 import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { setFlagsFromString } from "node:v8";
 import { sha256Hex } from "../../../base/hash.ts";
-import { RUNTIME_HASH } from "../../../chain/execution/isolationLimits.ts";
+import { NEWEST_RUNTIME, type Runtime } from "../../../chain/execution/runtimes.ts";
 import { CHAIN_RESOURCES, addMetering, type MeterExports, type ResourceLimits } from "./wasmMetering.ts";
 import { applyPatches } from "./quickJsPatches.ts";
 import { type Global, type Memory, Module } from "./webAssembly.ts";
@@ -44,22 +44,30 @@ export interface RuntimeExports extends MeterExports {
   qjs_free_value(value: Address): void;
 }
 
-/**
- * The QuickJS binary, which the build copies into the package because old blocks depend on its exact bytes. Unbuilt
- * sources read it from its npm package.
- */
-export const QUICKJS_FILE = new URL("quickjs.wasm", import.meta.url);
-/** The build writes the result of {@link buildRuntime} here. */
-export const METERED_FILE = new URL("runtime.wasm", import.meta.url);
-
-function locateQuickJs(): string {
-  return import.meta.url.endsWith(".ts")
-    ? createRequire(import.meta.url).resolve("quickjs-wasi-3.7.1/quickjs.wasm")
-    : fileURLToPath(QUICKJS_FILE);
+/** Returns the name under which a checkout has the npm package of a runtime. */
+export function getPackageName(runtime: Runtime): string {
+  return runtime === NEWEST_RUNTIME ? "quickjs-wasi" : `quickjs-wasi-${runtime.release}`;
 }
 
-export function buildRuntime(room = CHAIN_RESOURCES): Uint8Array {
-  return addMetering(applyPatches(readFileSync(locateQuickJs())), room);
+/**
+ * Returns where the build puts the original binary of a runtime, and the result of {@link buildRuntime}. Cairn's package
+ * contains both, because old blocks depend on their exact bytes.
+ */
+export function locateBuiltFiles({ release }: Runtime): Readonly<Record<"original" | "metered", URL>> {
+  return {
+    original: new URL(`quickjs-${release}.wasm`, import.meta.url),
+    metered: new URL(`runtime-${release}.wasm`, import.meta.url),
+  };
+}
+
+function locateQuickJs(runtime: Runtime): string {
+  return import.meta.url.endsWith(".ts")
+    ? createRequire(import.meta.url).resolve(`${getPackageName(runtime)}/quickjs.wasm`)
+    : fileURLToPath(locateBuiltFiles(runtime).original);
+}
+
+export function buildRuntime(runtime: Runtime, room = CHAIN_RESOURCES): Uint8Array {
+  return addMetering(applyPatches(readFileSync(locateQuickJs(runtime)), runtime), room);
 }
 
 /**
@@ -70,23 +78,22 @@ export function tuneV8ForShortRuns(): void {
   setFlagsFromString("--wasm-tiering-budget=2000000000");
 }
 
-let compiledModule: object | undefined;
+const compiledModules = new Map<Runtime, object>();
 
-/** Compiles the metered runtime. Throws if its hash differs from the one that the chain's rules pin. */
-export function compileRuntime(room: ResourceLimits = CHAIN_RESOURCES): object {
-  const checked = loadVerifiedModule();
-  return room === CHAIN_RESOURCES ? checked : new Module(buildRuntime(room));
+/** Compiles a metered runtime. Throws if its hash differs from the one that the chain's rules list. */
+export function compileRuntime(runtime: Runtime, room: ResourceLimits): object {
+  const checked = compiledModules.getOrInsertComputed(runtime, () => new Module(readVerifiedBinary(runtime)));
+  return room === CHAIN_RESOURCES ? checked : new Module(buildRuntime(runtime, room));
 }
 
-function loadVerifiedModule(): object {
-  if (compiledModule !== undefined) return compiledModule;
-  const built = existsSync(METERED_FILE) ? readFileSync(METERED_FILE) : undefined;
-  if (built !== undefined && sha256Hex(built) === RUNTIME_HASH) return (compiledModule = new Module(built));
-  const binary = buildRuntime();
+function readVerifiedBinary(runtime: Runtime): Uint8Array {
+  const { metered } = locateBuiltFiles(runtime);
+  const built = existsSync(metered) ? readFileSync(metered) : undefined;
+  if (built !== undefined && sha256Hex(built) === runtime.hash) return built;
+  const binary = buildRuntime(runtime);
   const hash = sha256Hex(binary);
-  if (hash !== RUNTIME_HASH)
-    throw new Error(
-      `${locateQuickJs()} gives the runtime ${hash}, and the rules name ${RUNTIME_HASH}; install cairn-ledger again`,
-    );
-  return (compiledModule = new Module(binary));
+  if (hash === runtime.hash) return binary;
+  throw new Error(
+    `${locateQuickJs(runtime)} gives the runtime ${hash}, and the rules name ${runtime.hash}; install cairn-ledger again`,
+  );
 }

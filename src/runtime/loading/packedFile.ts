@@ -12,15 +12,22 @@
  * unless they are relative paths within the packed file.
  *
  * Format 1 is trusted code. The application's own files are there with their types (simplifySource.ts), so a node rewrites them as it
- * rewrites unpacked files, and counts the same steps. Format 2 is isolated code: the runtime runs its modules as they are (guestLibrary.ts).
- * Format 3 is format 2 with a deeper stack while loading. Release 0.4.0 would find such code unfit, so it must not read the file.
+ * rewrites unpacked files, and counts the same steps. Format 4 is isolated code: the runtime that its first line names runs its
+ * modules as they are (guestLibrary.ts). Formats 2 and 3 are isolated code for the first runtime; format 3 implies `loadsDeeply`.
  */
 import { isUtf8 } from "node:buffer";
 import { statSync } from "node:fs";
 import { z } from "zod";
 import { sha256Hex } from "../../../base/hash.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
-import { VERSION_MAX } from "../../../chain/versions.ts";
+import { getRuntime, RUNTIMES } from "../../../chain/execution/runtimes.ts";
+import {
+  DEEP_LOADING_RULES,
+  ISOLATION_RULES,
+  NAMED_RUNTIME_RULES,
+  TERMS_RULES,
+  VERSION_MAX,
+} from "../../../chain/versions.ts";
 import { describeReadError } from "../../system/systemError.ts";
 import { decompressFileStart, decompressUpTo } from "../../system/zstd.ts";
 import { PACKED_CODE_MAX_BYTES } from "../../../chain/constants.ts";
@@ -31,7 +38,6 @@ import { readBytes, readFirstLine } from "../../system/textFile.ts";
 /** Prefix of the separator lines, which begin the header and each module of a packed file. */
 const SEPARATOR_PREFIX = "//// cairn ";
 const FIRST_LINE = `${SEPARATOR_PREFIX}packed `;
-const [TRUSTED_FORMAT, ISOLATED_FORMAT, DEEP_FORMAT] = ["1 ", "2 ", "3 "];
 export const PACKED_SUFFIX = ".cairn";
 
 export interface PackedModule {
@@ -49,6 +55,8 @@ export interface PackedContent {
   readonly isIsolated: boolean;
   /** Whether sandboxed code may change the producer set, without the producers' approval. Trusted code always may. */
   readonly changesProducers?: true | undefined;
+  /** Hash of the runtime of isolated code. Files of formats 2 and 3 name none. */
+  readonly runtime?: string | undefined;
   /** Whether isolated code needs a deeper stack while it loads. */
   readonly loadsDeeply?: true | undefined;
   /** Path of the entry module. */
@@ -75,7 +83,28 @@ const headerSchema = z.strictObject({
   version: z.int().min(1).max(VERSION_MAX),
   entry: pathSchema,
 });
-const isolatedHeaderSchema = headerSchema.extend({ changesProducers: z.literal(true).optional() });
+const flagSchema = z.literal(true).optional();
+const isolatedHeaderSchema = headerSchema.extend({ changesProducers: flagSchema });
+
+interface Format {
+  readonly schema: z.ZodType<Omit<PackedHeader, "isIsolated">>;
+  /** The properties of all files of this format, which their first lines leave out. */
+  readonly implied: Pick<PackedHeader, "isIsolated" | "loadsDeeply">;
+  /** First rules version in which every node reads the format. */
+  readonly rules: number;
+}
+
+const FORMATS = {
+  1: { schema: headerSchema, implied: { isIsolated: false }, rules: TERMS_RULES },
+  2: { schema: isolatedHeaderSchema, implied: { isIsolated: true }, rules: ISOLATION_RULES },
+  3: { schema: isolatedHeaderSchema, implied: { isIsolated: true, loadsDeeply: true }, rules: DEEP_LOADING_RULES },
+  4: {
+    schema: isolatedHeaderSchema.extend({ runtime: z.string().regex(/^[\da-f]{64}$/), loadsDeeply: flagSchema }),
+    implied: { isIsolated: true },
+    rules: NAMED_RUNTIME_RULES,
+  },
+} as const satisfies Record<number, Format>;
+
 const moduleSchema = z.tuple([pathSchema, z.record(z.string(), pathSchema)]);
 
 /** Removes a byte order mark, and ends every line with LF. */
@@ -84,8 +113,20 @@ export function normalizeText(text: string): string {
   return plain.endsWith("\n") ? plain : `${plain}\n`;
 }
 
+function chooseFormat({ isIsolated, runtime, loadsDeeply }: PackedHeader): keyof typeof FORMATS {
+  if (!isIsolated) return 1;
+  if (runtime !== undefined) return 4;
+  return loadsDeeply ? 3 : 2;
+}
+
+/** Returns the first rules version in which every node can run a file, so that a chain may name it. */
+export function getRulesNeeded(header: PackedHeader): number {
+  const { rules } = FORMATS[chooseFormat(header)];
+  return header.isIsolated ? Math.max(rules, getRuntime(header.runtime).rules) : rules;
+}
+
 export function encodePackedFile(content: PackedContent): Result<Packed, string> {
-  const { name, version, isIsolated, changesProducers, entry, modules } = content;
+  const { name, version, changesProducers, runtime, entry, modules } = content;
   const marked = modules.find(({ text }) => `\n${text}`.includes(`\n${SEPARATOR_PREFIX}`));
   if (marked !== undefined)
     return err(`${marked.path} has a line that begins with "${SEPARATOR_PREFIX}"; change that line`);
@@ -93,8 +134,9 @@ export function encodePackedFile(content: PackedContent): Result<Packed, string>
     ({ path, imports, text }) =>
       `${SEPARATOR_PREFIX}file ${JSON.stringify(path)} ${JSON.stringify(imports)}\n${normalizeText(text)}`,
   );
-  const format = content.loadsDeeply ? DEEP_FORMAT : isIsolated ? ISOLATED_FORMAT : TRUSTED_FORMAT;
-  const head = `${FIRST_LINE}${format}${JSON.stringify({ name, version, changesProducers, entry })}\n`;
+  const format = chooseFormat(content);
+  const loadsDeeply = format === 4 ? content.loadsDeeply : undefined;
+  const head = `${FIRST_LINE}${format} ${JSON.stringify({ name, version, changesProducers, runtime, loadsDeeply, entry })}\n`;
   return decodePackedFile(Buffer.from(head + sections.join("")));
 }
 
@@ -105,8 +147,9 @@ export function decodePackedFile(bytes: Uint8Array): Result<Packed, string> {
   if (!isUtf8(bytes)) return err("it is damaged: it has bytes that are not UTF-8");
   if (whole.includes("\r")) return err("its line endings were changed; copy it as a binary file");
   const [head = "", ...sections] = whole.slice(FIRST_LINE.length).split(`\n${SEPARATOR_PREFIX}file `);
-  if (!isKnownFormat(head)) return err("a later release has packed it; install that release");
   try {
+    const header = parsePackedHeader(head);
+    if (header === undefined) return err("a later release has packed it; install that release");
     const modules = sections.map((section) => {
       const end = section.indexOf("\n") < 0 ? section.length : section.indexOf("\n");
       const [, path, imports] = /^("(?:[^"\\]|\\.)*") (.*)$/s.exec(section.slice(0, end)) ?? [];
@@ -115,26 +158,18 @@ export function decodePackedFile(bytes: Uint8Array): Result<Packed, string> {
     });
     // Duplicate paths are refused, or a reviewer might read another file than the one that runs.
     if (new Set(modules.map(({ path }) => path)).size < modules.length) return err("it has two files with one path");
-    return ok({ ...parsePackedHeader(head), modules, code: sha256Hex(bytes), bytes });
+    return ok({ ...header, modules, code: sha256Hex(bytes), bytes });
   } catch {
     return err(`it is damaged: a line that begins with "${SEPARATOR_PREFIX}" cannot be read`);
   }
 }
 
-function isKnownFormat(head: string): boolean {
-  return [TRUSTED_FORMAT, ISOLATED_FORMAT, DEEP_FORMAT].some((format) => head.startsWith(format));
-}
-
-/** Parses the header line of a packed file, and throws if the line is malformed. */
-function parsePackedHeader(head: string): PackedHeader {
-  const isIsolated = !head.startsWith(TRUSTED_FORMAT);
-  const loadsDeeply = head.startsWith(DEEP_FORMAT);
-  const json: unknown = JSON.parse(head.slice(TRUSTED_FORMAT.length));
-  return {
-    ...(isIsolated ? isolatedHeaderSchema : headerSchema).parse(json),
-    isIsolated,
-    ...(loadsDeeply && { loadsDeeply }),
-  };
+/** Parses the header line of a packed file; undefined if its format or runtime is unknown. Throws if it is malformed. */
+function parsePackedHeader(head: string): PackedHeader | undefined {
+  const [, format] = Object.entries<Format>(FORMATS).find(([number]) => head.startsWith(`${number} `)) ?? [];
+  if (format === undefined) return undefined;
+  const header = { ...format.schema.parse(JSON.parse(head.slice(head.indexOf(" ")))), ...format.implied };
+  return header.runtime === undefined || RUNTIMES.some(({ hash }) => hash === header.runtime) ? header : undefined;
 }
 
 /** Reads only the header line of a packed file; undefined on failure. {@link readPacked} reports the reason. */
@@ -145,8 +180,7 @@ export function readPackedHeader(file: string): PackedHeader | undefined {
       readFirstLine(file, HEADER_READ_BYTES).text ??
       decompressFileStart(file, PACKED_CODE_MAX_BYTES)?.toString("utf8", 0, HEADER_READ_BYTES).split("\n")[0] ??
       "";
-    const head = text.slice(FIRST_LINE.length);
-    return text.startsWith(FIRST_LINE) && isKnownFormat(head) ? parsePackedHeader(head) : undefined;
+    return text.startsWith(FIRST_LINE) ? parsePackedHeader(text.slice(FIRST_LINE.length)) : undefined;
   } catch {
     return undefined;
   }

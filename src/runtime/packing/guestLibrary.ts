@@ -5,7 +5,8 @@
 import { extname, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { InputOptions, Plugin } from "rolldown";
-import { toPackagePath } from "../isolation/guestModules.ts";
+import { NEWEST_RUNTIME } from "../../../chain/execution/runtimes.ts";
+import { type GuestProgram as Program, toPackagePath } from "../isolation/guestModules.ts";
 import { getPackageRelease } from "./sourceFiles.ts";
 import { normalizeText, type PackedContent, type PackedModule } from "../loading/packedFile.ts";
 import { addCodeNumber, BLANK_CODE_NUMBER } from "../isolation/codeNumber.ts";
@@ -93,8 +94,6 @@ const EXAMINE_MODULE: LibraryModule = { name: "cairn-ledger/examine", path: "run
 /** The bundles of the library, by the names of their parts. They do not depend on the application's files. */
 const libraries = new Map<string, readonly PackedModule[]>();
 
-type Program = Pick<PackedContent, "entry" | "modules">;
-
 /**
  * Adds the library and the main module that isolated code needs.
  * @param exported name under which the entry exports the application
@@ -134,7 +133,7 @@ export function buildExaminationProgram(program: Program, packages: readonly str
 }
 
 /**
- * Adds the library modules that the code uses, and a generated main module.
+ * Adds the library modules that the code uses and a generated main module, and chooses the newest runtime.
  * @param server the module that serves the host's calls
  * @param start the lines of the main module that start `server`
  */
@@ -153,7 +152,7 @@ async function addGuestLibrary(
   const key = parts.map(({ name }) => name).join();
   const library = libraries.get(key) ?? (await bundleLibrary(parts));
   libraries.set(key, library);
-  return { entry: MAIN_MODULE_PATH, modules: [...own, main, ...library] };
+  return { runtime: NEWEST_RUNTIME.hash, entry: MAIN_MODULE_PATH, modules: [...own, main, ...library] };
 }
 
 /** Converts TypeScript or JSON to JavaScript. Types become spaces, so errors keep their line numbers. */

@@ -17,7 +17,7 @@ import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
-import { RUNTIME_HASH } from "../../../chain/execution/isolationLimits.ts";
+import { RUNTIMES } from "../../../chain/execution/runtimes.ts";
 import { CAIRN } from "../../../tools/network/processes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 
@@ -25,23 +25,27 @@ const VECTORS = join(import.meta.dirname, "../../vectors");
 const run = promisify(execFile);
 const listImages = (dir: string): string[] => globSync(join(dir, "**/*.image")).sort();
 
-test("The build has the runtime that the rules name, with its licence, and needs no npm package for it", async () => {
-  const dir = scratchDirectory();
-  for (const folder of ["base", "chain", "src/runtime/isolation"])
-    cpSync(join(CAIRN, "../../dist", folder), join(dir, folder), { recursive: true });
-  writeFileSync(join(dir, "package.json"), '{"type":"module"}');
-  const cwd = join(dir, "src/runtime/isolation");
-  expect(sha256Hex(readFileSync(join(cwd, "runtime.wasm")))).toBe(RUNTIME_HASH);
-  expect(readFileSync(join(cwd, "quickjs.LICENSE"), "utf8")).toContain("Permission is hereby granted");
-  const script = 'process.stdout.write(require("./runtime.js").buildRuntime())';
-  const { stdout } = await run(process.execPath, ["-e", script], {
-    cwd,
-    env: {},
-    encoding: "buffer",
-    maxBuffer: 2 ** 24,
-  });
-  expect(sha256Hex(stdout)).toBe(RUNTIME_HASH);
-});
+test.each(RUNTIMES)(
+  "The build has the runtime $release, with its licence, and needs no npm package for it",
+  async ({ hash, release }) => {
+    const dir = scratchDirectory();
+    for (const folder of ["base", "chain", "src/runtime/isolation"])
+      cpSync(join(CAIRN, "../../dist", folder), join(dir, folder), { recursive: true });
+    writeFileSync(join(dir, "package.json"), '{"type":"module"}');
+    const cwd = join(dir, "src/runtime/isolation");
+    expect(sha256Hex(readFileSync(join(cwd, `runtime-${release}.wasm`)))).toBe(hash);
+    expect(readFileSync(join(cwd, "quickjs.LICENSE"), "utf8")).toContain("Permission is hereby granted");
+    const script = `const runtime = require("../../../chain/execution/runtimes.js").getRuntime("${hash}");
+    process.stdout.write(require("./runtime.js").buildRuntime(runtime))`;
+    const { stdout } = await run(process.execPath, ["-e", script], {
+      cwd,
+      env: {},
+      encoding: "buffer",
+      maxBuffer: 2 ** 24,
+    });
+    expect(sha256Hex(stdout)).toBe(hash);
+  },
+);
 
 test("Processes that fill the cache together, and one that only reads it, give the pinned results and steps", async () => {
   const dir = scratchDirectory();

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { sha256Hex } from "../../../base/hash.ts";
-import { RUNTIME_HASH } from "../../../chain/execution/isolationLimits.ts";
+import { RUNTIMES } from "../../../chain/execution/runtimes.ts";
 import { buildRuntime } from "../../../src/runtime/isolation/runtime.ts";
 import {
   CHAIN_RESOURCES,
@@ -48,8 +48,8 @@ function metered(...body: Code[]) {
   return exports;
 }
 
-it("Metering the pinned QuickJS package yields the runtime that the rules name", () => {
-  expect(sha256Hex(buildRuntime())).toBe(RUNTIME_HASH);
+it.each(RUNTIMES)("Metering quickjs-wasi $release yields the runtime that the rules list", (runtime) => {
+  expect(sha256Hex(buildRuntime(runtime))).toBe(runtime.hash);
 });
 
 it.each([
