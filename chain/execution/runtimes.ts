@@ -22,7 +22,7 @@ export const FIRST_RUNTIME = {
 
 /** The runtime that every newly packed file names. */
 export const NEWEST_RUNTIME = {
-  hash: "785d9f13a478c87fb3794eee56c47735d053dbe7ac2c5571eacfa2e0e19c9e6b",
+  hash: "5a4b23956c4dc040b6aee3a3ac243019617b922e7190cac6fc908abc86b7e147",
   release: "3.12.0",
   rules: NAMED_RUNTIME_RULES,
 } as const satisfies Runtime;

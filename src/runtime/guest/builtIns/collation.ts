@@ -4,7 +4,6 @@
  */
 import { requireDefaultLocale } from "../corrections/localeOptions.ts";
 import { replaceMethod } from "../corrections/methods.ts";
-import { TextMap } from "../corrections/textMap.ts";
 
 const SYMBOL_ORDER = "\t\n\v\f\r _-–—,;:!?.'’\"()[]{}@*/\\&#%`^+<=>|~$£€";
 const ACCENT_ORDER = "\u0301\u0300\u0306\u0302\u030c\u030a\u0308\u030b\u0303\u0307\u0338\u0327\u0328\u0304\u0335\u036f";
@@ -19,7 +18,7 @@ const UNDECOMPOSED_LETTERS: Readonly<Record<string, string>> = {
 };
 
 /** Cache of collation keys, because sorting compares each string many times. */
-const keyCache = new TextMap<string>();
+const keyCache = new Map<string, string>();
 const KEYS_MAX = 10_000;
 
 function getSortWeight(order: string, character: string): string {

@@ -1,7 +1,6 @@
 /** Patches of the runtime's built-ins, applied to every isolated application. */
 import "../corrections/dates.ts";
 import "../corrections/locales.ts";
-import "../corrections/numberKeys.ts";
 import "../corrections/sorting.ts";
 import { host } from "../host.ts";
 

@@ -7,7 +7,6 @@ import { replaceMethod } from "./methods.ts";
 
 const NativeDate = Date;
 const { parse } = NativeDate;
-const setTime = Reflect.get(NativeDate.prototype, "setTime");
 
 /** Matches dates with a month or day of 0, which must be invalid. The runtime would parse the 0 as the year 2000. */
 const ZERO_MONTH_OR_DAY =
@@ -34,15 +33,3 @@ NativeDate.prototype.constructor = Object.defineProperties(
   Object.getOwnPropertyDescriptors(NativeDate),
 );
 defineGlobals({ Date: DeterministicDate });
-
-// Make the setters invalidate the date on an invalid argument. The runtime's setters retain the old time, so date-fns
-// would accept any text as a date.
-for (const name of Object.getOwnPropertyNames(NativeDate.prototype).filter((each) => each.startsWith("set")))
-  replaceMethod(
-    NativeDate.prototype,
-    name,
-    (set) =>
-      function (...given) {
-        return setTime.call(this, set.apply(this, given) as number);
-      },
-  );

@@ -1,0 +1,51 @@
+/** Wrong results of QuickJS. The newest runtime has none of them, and the first one keeps them for its stored blocks. */
+import { beforeAll, expect, it } from "vitest";
+import { FIRST_RUNTIME, NEWEST_RUNTIME } from "../../../chain/execution/runtimes.ts";
+import { applyPatches } from "../../../src/runtime/isolation/quickJsPatches.ts";
+import { buildRuntime } from "../../../src/runtime/isolation/runtime.ts";
+import { createEvaluator, type Evaluate, evaluateInNode } from "./evaluators.ts";
+
+let inFirst: Evaluate;
+let inNewest: Evaluate;
+beforeAll(async () => {
+  [inFirst, inNewest] = [await createEvaluator(FIRST_RUNTIME), await createEvaluator(NEWEST_RUNTIME)];
+});
+
+/** Each program can use a text of 600 characters, and the same text joined from two parts. */
+const TEXTS = 'const whole = "Water damage. ".padEnd(600, "x"), parts = joined(whole, 5);';
+
+it.for<[rule: string, program: string, right: string, first: string]>([
+  ["A Set finds a joined text", "new Set([...Array(99).keys(), whole]).has(parts)", "true", "false"],
+  ["A Map has one entry for equal texts", "new Map(Array(99).entries()).set(parts).set(whole).size", "100", "101"],
+  ["A joined text is == to the same text", "[whole == parts, parts != whole].join()", '"true,false"', '"false,true"'],
+  ["A joined text is not == to another text", 'whole == joined(whole.replace("W", "w"), 5)', "false", "false"],
+  [
+    "An object has one property for a name",
+    `const readName = (json) => Object.keys(JSON.parse(json))[0]; count([readName('{"rent":1}') + "Eur", "rentEur"]).rentEur`,
+    "2",
+    "1",
+  ],
+  ["A negative BigInt compares with a fraction", "[-5n < -100.5, -500n < -1.5].join()", '"false,true"', '"false,true"'],
+  [
+    "A BigInt compares exactly with a joined text",
+    'const digits = joined("9007199254740993".padStart(600), 1); [2n ** 53n < digits, digits > 2n ** 53n].join()',
+    '"true,true"',
+    '"false,false"',
+  ],
+  ["A text spreads into an object", 'JSON.stringify({ ..."ab", ...7, ...null }).length', "17", "2"],
+  ["An invalid argument makes a date invalid", "const date = new Date(0); date.setHours(NaN); +date", "NaN", "0"],
+  ["A destructured rest parameter adds no length", "((first, ...[second]) => 0).length", "1", "2"],
+  [
+    "An iterator does not read the values that it drops",
+    "let reads = 0; ({ __proto__: Iterator.prototype, next: () => ({ get value() { return ++reads; } }) }).drop(2).next().value",
+    "1",
+    "3",
+  ],
+])("%s", ([, program, right, first]) => {
+  const [node, newest, old] = [evaluateInNode, inNewest, inFirst].map((evaluate) => evaluate(TEXTS + program));
+  expect({ node, newest, old }).toEqual({ node: right, newest: right, old: first });
+});
+
+it("A patch refuses a binary that lacks its place", () => {
+  expect(() => applyPatches(buildRuntime(FIRST_RUNTIME), NEWEST_RUNTIME)).toThrow("has no single place for its patch");
+});
