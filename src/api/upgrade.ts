@@ -44,7 +44,7 @@ export const codeRoute = route({
     version: 2,
     isolated: true,
     installed: false,
-    text: "//// cairn packed 2 ...",
+    text: "//// cairn packed 4 ...",
   },
   errors: ["NO_CODE"],
 });
@@ -133,6 +133,10 @@ const trialSchema = z.object({
     .array(z.object({ name: z.string(), added: count, changed: count, deleted: count }))
     .optional()
     .describe("entries that the upgrade's block would add, change and delete; collections that stay are left out"),
+  runtime: z
+    .object({ from: z.string(), to: z.string() })
+    .optional()
+    .describe("present if the code has another runtime than the code in force: their releases of quickjs-wasi"),
   stopMs: count.optional().describe("estimated time for which all writes stop"),
   background: backgroundSchema.optional().describe("present if the migration goes on after the upgrade's block"),
   stalls: z.boolean().optional().describe("true: it fails in the background, and would wait for corrected code"),

@@ -16,7 +16,7 @@ import { loadIsolatedApplication } from "../runtime/isolation/isolatedApplicatio
 import { Stopped } from "../runtime/isolation/runtimeErrors.ts";
 import { APPLICATION_NAMES } from "../runtime/loading/applicationByName.ts";
 import { loadPackedApplication, resolveSource } from "../runtime/loading/loadApplication.ts";
-import { isPackedFile, type Packed, readPacked } from "../runtime/loading/packedFile.ts";
+import { getRulesNeeded, isPackedFile, type Packed, readPacked } from "../runtime/loading/packedFile.ts";
 import { explainPackFailure, packIsolated } from "../runtime/packing/packIsolated.ts";
 import { toPrintable } from "../system/displayText.ts";
 import { Failure } from "../system/failure.ts";
@@ -79,6 +79,13 @@ export function foundChain(
   if (outdated !== undefined) return err({ code: "RULES_OUTDATED", messages: [outdated] });
   const chosen = chooseFoundingCode(plan.application, isTrusted);
   if (!chosen.ok) return chosen;
+  const needed = chosen.value?.packed ? getRulesNeeded(chosen.value.packed) : rules;
+  if (rules < needed) {
+    const remedy = "Leave out --rules, or pack the code with the release that the other nodes run";
+    return refuseCode(
+      `the code needs version ${needed} of the rules, and the chain would have version ${rules}. ${remedy}`,
+    );
+  }
   const create = (initial: Pick<ChainPlan, "initialState" | "stateFile">): Result<GenesisFile, DirectoryError> => {
     const made = createGenesisFile({ ...plan, isOpen, application: chosen.value, ...initial });
     return made.ok ? made : err({ code: "GENESIS", messages: [made.error.message] });

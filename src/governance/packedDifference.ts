@@ -5,6 +5,7 @@
 import { posix } from "node:path";
 import type { AnyNode } from "acorn";
 import { computeCodeNumber, readCodeNumber, replaceCodeNumber } from "../runtime/isolation/codeNumber.ts";
+import { findRuntimeChange, type RuntimeChange } from "../runtime/isolation/runtimeChange.ts";
 import type { PackedContent, PackedModule } from "../runtime/loading/packedFile.ts";
 import { toJavaScript } from "../runtime/packing/guestLibrary.ts";
 import { getFrozenVersion, toFrozenPath, TYPES_MODULE } from "../runtime/packing/reviewLayout.ts";
@@ -36,6 +37,8 @@ export interface DifferenceSummary {
     readonly removed: number;
   }[];
   readonly packages: readonly PackageDifference[];
+  /** Present if both files are isolated code, and their runtimes differ. */
+  readonly runtime?: RuntimeChange | undefined;
 }
 
 /** The name under which all bundled modules count that name no package. */
@@ -47,7 +50,8 @@ export function summarizeDifference(current: PackedContent, proposed: PackedCont
     const change = from === undefined ? "added" : to === undefined ? "removed" : "changed";
     return { path: to ?? from ?? "", change, added: count("+"), removed: count("-") } as const;
   });
-  return { files, packages: diffPackages(current, proposed) };
+  const runtime = current.isIsolated && proposed.isIsolated ? findRuntimeChange(current, proposed) : undefined;
+  return { files, packages: diffPackages(current, proposed), ...(runtime && { runtime }) };
 }
 
 /** Lists the files that differ, without the frozen copies that equal the chain's code for their version. */

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { FIRST_RUNTIME } from "../../chain/execution/runtimes.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { replayChain } from "../../tools/network/replayChain.ts";
 import { createNetwork } from "../../src/index.ts";
@@ -9,6 +10,7 @@ import { answerOf } from "../fixtures/commandLine.ts";
 import { backdateRules, copyKeyInto } from "../fixtures/nodeDirectories.ts";
 import { makeChain, SMALL_CHAIN } from "../fixtures/makeChain.ts";
 import { reserveAddress, reservePorts, scratchDirectory } from "../fixtures/resources.ts";
+import { moveToRuntime, packSource } from "../runtime/isolation/guests.ts";
 
 const PLAN = {
   name: "c",
@@ -33,6 +35,17 @@ test("createNetwork refuses rules before version 8, and writes nothing", () => {
   const root = scratchDirectory();
   expect(createNetwork(root, { ...PLAN, rules: 7 })).toMatchObject({ error: { code: "RULES_OUTDATED" } });
   expect(existsSync(join(root, "node0"))).toBe(false);
+});
+
+test("A newly packed file founds no chain under rules 8, whose nodes could not all read it", async () => {
+  const root = scratchDirectory();
+  const packed = await packSource('export default application("odd", {});');
+  writeFileSync(join(root, "new.cairn"), packed.bytes);
+  writeFileSync(join(root, "old.cairn"), moveToRuntime(packed, FIRST_RUNTIME).bytes);
+  const init = (name: string) => answerOf(`init ${name} --rules 8 --application ./${name}.cairn`.split(" "), root);
+  expect(await init("new")).toMatchObject({ status: 2, err: expect.stringContaining("needs version 9 of the rules") });
+  expect(existsSync(join(root, "new"))).toBe(false);
+  expect(await init("old")).toMatchObject({ status: 0 });
 });
 
 test("A genesis without rules founds no chain, but takes a follower and a producer that has lost its disk", async () => {

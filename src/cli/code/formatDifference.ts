@@ -1,11 +1,11 @@
-/** Shows the files and packages in which two packed files differ. */
+/** Shows the files, packages and runtimes in which two packed files differ. */
 import { posix } from "node:path";
 import { type DifferenceSummary, type FileDifference, LIBRARY_NAME } from "../../governance/packedDifference.ts";
 import { TYPES_MODULE } from "../../runtime/packing/reviewLayout.ts";
 import { escapeForSingleLine, escapeMultiline, toPrintable } from "../../system/displayText.ts";
 import { colourize, formatFields } from "../terminal.ts";
 
-export function formatDifferenceSummary({ files, packages }: DifferenceSummary): string[] {
+export function formatDifferenceSummary({ files, packages, runtime }: DifferenceSummary): string[] {
   const fileRows = files.map(({ path, change, added, removed }): [string, string] => {
     const counts = [added > 0 ? `+${added}` : [], removed > 0 ? `-${removed}` : []].flat().join(" ");
     return [`  ${change}`, `${toPrintable(path)} (${counts || "empty"})${describeOrigin(path)}`];
@@ -19,6 +19,7 @@ export function formatDifferenceSummary({ files, packages }: DifferenceSummary):
     packages.length > 0
       ? `These packages differ. Names and versions are the proposer's claim; to check it, pack the sources and compare the hash:\n${formatFields(packageRows)}`
       : "No package differs",
+    ...(runtime ? [`The runtime differs: quickjs-wasi ${runtime.from} -> ${runtime.to}`] : []),
   ];
 }
 

@@ -34,7 +34,7 @@ function formatCodeChange(change: CodeChange, diffCommand: string): string {
   return [
     `The proposed code ${kind}`,
     (lines.length > 0 ? formatIndentedFields(lines) : otherwise) ?? [],
-    files ? formatDifferenceSummary({ files, packages }) : [],
+    files ? formatDifferenceSummary({ files, packages, runtime: change.runtime }) : [],
     frozen.flatMap(({ version, verified }) =>
       verified ? `The files in frozen/${version} equal the chain's version ${version}, so they need no review` : [],
     ),

@@ -17,6 +17,8 @@ import {
   MIGRATION_MISSING,
   readMigrationProgress,
 } from "../../application/upgrading/migrationRecord.ts";
+import { findIsolatedCallHandle } from "../../runtime/isolation/isolatedApplication.ts";
+import { findRuntimeChange } from "../../runtime/isolation/runtimeChange.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { checkEntries } from "./entryCheck.ts";
 import { describeMisfit } from "./entryQueries.ts";
@@ -154,6 +156,8 @@ export function runTrial(
     from: { load: loadInForce, version: from },
     to: { load: () => application, version },
   });
+  const [fileInForce, file] = [tryLoadInForce(), application].map((each) => each && findIsolatedCallHandle(each)?.code);
+  const runtime = findRuntimeChange(fileInForce, file);
   const report: UpgradeReport = {
     state: "works",
     height,
@@ -161,6 +165,7 @@ export function runTrial(
     longestStepMs: Math.ceil(longestStepMs),
     collections: copy.countChanges(written.keys()),
     stopMs: Math.ceil(durationMs + COMMIT_TIME_FACTOR * endMs),
+    ...(runtime && { runtime }),
     ...(revisits.met.size > 0 && { revisited: revisited.found }),
     ...(lateRepetitions.length > 0 && { lateRepetitions }),
     ...(requests && { requests }),

@@ -1,6 +1,7 @@
 /** Isolated applications for tests, which are packed in memory. */
 import { err } from "../../../base/result.ts";
 import type { Application, ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
+import { FIRST_RUNTIME, NEWEST_RUNTIME, type Runtime } from "../../../chain/execution/runtimes.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../../src/application/json.ts";
@@ -13,6 +14,11 @@ function packed(content: PackedContent): Packed {
   const encoded = encodePackedFile(content);
   if (!encoded.ok) throw new Error(encoded.error);
   return encoded.value;
+}
+
+/** Gives the same modules another runtime. A file for the first runtime gets the format that released files have. */
+export function moveToRuntime(content: PackedContent, runtime: Runtime): Packed {
+  return packed({ ...content, runtime: runtime === FIRST_RUNTIME ? undefined : runtime.hash });
 }
 
 const contentOf = (text: string, version: number): PackedContent => ({
@@ -46,15 +52,15 @@ export default application("odd", { rows: collection(), happened: event() }).ope
 }
 
 /** An application without the library. Its function `answer` gets the kind of a call and its input. */
-export function hostile(answer: string, version = 1): Application {
+export function hostile(answer: string, version = 1, runtime?: Runtime): Application {
   const outline = JSON.stringify(`+${JSON.stringify({ name: "odd", version, screens: true })}`);
   const source = `const host = cairnHost, answer = ${answer};
 globalThis.cairnGuest = (kind, input) => kind === "outline" ? ${outline} : kind === "warmUp" ? "+" : answer(kind, input);`;
-  return fromScript(source, version);
+  return fromScript(source, version, runtime);
 }
 
-export function fromScript(source: string, version = 1): Application {
-  return loadIsolatedApplication(packed({ ...contentOf(source, version), changesProducers: true }));
+export function fromScript(source: string, version = 1, runtime: Runtime = NEWEST_RUNTIME): Application {
+  return loadIsolatedApplication(moveToRuntime({ ...contentOf(source, version), changesProducers: true }, runtime));
 }
 
 export function newState(): MemoryState & StateAccess {

@@ -2,12 +2,23 @@
 import { describe, expect, it } from "vitest";
 import type { Scheduler } from "../../../chain/execution/application.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
+import { RUNTIMES } from "../../../chain/execution/runtimes.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
 import { formatErrorWithLocation } from "../../../src/application/faultMessages.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { getMachine } from "../../../src/runtime/isolation/loadMachine.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { BLOCK, fromScript, hostile, newState, outcomeOf, packSource, QUERY, sourceOfBodies } from "./guests.ts";
+import {
+  BLOCK,
+  fromScript,
+  hostile,
+  moveToRuntime,
+  newState,
+  outcomeOf,
+  packSource,
+  QUERY,
+  sourceOfBodies,
+} from "./guests.ts";
 
 const RECURSIONS = [
   "const down = () => { try { return down() + 1; } catch { return 0; } }; return down()",
@@ -47,20 +58,7 @@ const ENDING: readonly (readonly [body: string, result: unknown])[] = [
   ],
 ];
 const BODIES = [...[...STOPPED, ...ENDING].map(([body]) => body), "const nothing: any = null; return nothing.x"];
-const packed = await packSource(`const { random } = Math; ${sourceOfBodies(BODIES)}`);
-const application = loadIsolatedApplication(packed, { tracesStops: true });
-
-function twice(body: string): string {
-  const [first, second] = [1, 2].map(() => {
-    const before = application.usedSteps?.() ?? 0;
-    const outcome = outcomeOf(application, { run: BODIES.indexOf(body) });
-    expect(getMachine(packed).isReset).toBe(true);
-    return { outcome, steps: (application.usedSteps?.() ?? 0) - before };
-  });
-  expect(second).toEqual(first);
-  expect(first?.steps).toBeLessThanOrEqual(CALL_STEPS_MAX);
-  return first?.outcome ?? "";
-}
+const file = await packSource(`const { random } = Math; ${sourceOfBodies(BODIES)}`);
 
 it("A set of numbers takes about as many steps as a set of texts", async () => {
   const keys = ["String(at)", "at", "4e9 + at"];
@@ -74,123 +72,141 @@ it("A set of numbers takes about as many steps as a set of texts", async () => {
   expect(Math.max(...numbers)).toBeLessThan(2 * texts);
 });
 
-describe("a transaction of isolated code", () => {
-  it.each(STOPPED)("`%s` fails with %s, twice at the same step", (body, code) => {
-    expect(twice(body)).toMatch(new RegExp(`^${code}: `));
-  });
+describe.each(RUNTIMES)("runtime $release", (runtime) => {
+  const packed = moveToRuntime(file, runtime);
+  const application = loadIsolatedApplication(packed, { tracesStops: true });
 
-  it.each(ENDING)("`%s` gives %j each time", (body, result) => {
-    expect(JSON.parse(twice(body))).toEqual({ ok: true, result });
-  });
-
-  it.each([
-    ["an exception", BODIES.length - 1],
-    ["a limit", 1],
-  ])("The error of %s names the line of the source", (_, index) => {
-    const line = new RegExp(`main\\.ts:${index + 5}:`);
-    expect(() => application.execute(encodePayload({ run: index }), newState(), BLOCK)).toThrow(
-      expect.toSatisfy((error) => line.test(formatErrorWithLocation(error))),
-    );
-  });
-});
-
-describe("the stack of V8", () => {
-  function below<T>(depth: number, run: () => T): T {
-    return depth === 0 ? run() : ([below(depth - 1, run)][0] as T);
+  function twice(body: string): string {
+    const [first, second] = [1, 2].map(() => {
+      const before = application.usedSteps?.() ?? 0;
+      const outcome = outcomeOf(application, { run: BODIES.indexOf(body) });
+      expect(getMachine(packed).isReset).toBe(true);
+      return { outcome, steps: (application.usedSteps?.() ?? 0) - before };
+    });
+    expect(second).toEqual(first);
+    expect(first?.steps).toBeLessThanOrEqual(CALL_STEPS_MAX);
+    return first?.outcome ?? "";
   }
-  /** Depth that fills the stack. */
-  function fullDepth(): number {
-    let depth = 1_000;
-    try {
-      for (; ; depth += 200) below(depth, () => 0);
-    } catch {
-      return depth;
+
+  describe("a transaction of isolated code", () => {
+    it.each(STOPPED)("`%s` fails with %s, twice at the same step", (body, code) => {
+      expect(twice(body)).toMatch(new RegExp(`^${code}: `));
+    });
+
+    it.each(ENDING)("`%s` gives %j each time", (body, result) => {
+      expect(JSON.parse(twice(body))).toEqual({ ok: true, result });
+    });
+
+    it.each([
+      ["an exception", BODIES.length - 1],
+      ["a limit", 1],
+    ])("The error of %s names the line of the source", (_, index) => {
+      const line = new RegExp(`main\\.ts:${index + 5}:`);
+      expect(() => application.execute(encodePayload({ run: index }), newState(), BLOCK)).toThrow(
+        expect.toSatisfy((error) => line.test(formatErrorWithLocation(error))),
+      );
+    });
+  });
+
+  describe("the stack of V8", () => {
+    function below<T>(depth: number, run: () => T): T {
+      return depth === 0 ? run() : ([below(depth - 1, run)][0] as T);
     }
-  }
-  const recur = (body: string) => () =>
-    application.execute(encodePayload({ run: BODIES.indexOf(body) }), newState(), BLOCK);
+    /** Depth that fills the stack. */
+    function fullDepth(): number {
+      let depth = 1_000;
+      try {
+        for (; ; depth += 200) below(depth, () => 0);
+      } catch {
+        return depth;
+      }
+    }
+    const recur = (body: string) => () =>
+      application.execute(encodePayload({ run: BODIES.indexOf(body) }), newState(), BLOCK);
 
-  it("Every recursion reaches the runtime's limit, even if a third of the stack is in use", () => {
-    const depth = Math.floor(fullDepth() / 3);
-    for (const body of RECURSIONS)
-      expect(() => below(depth, recur(body)), body).toThrow(expect.objectContaining({ code: "TOO_DEEP" }));
+    it("Every recursion reaches the runtime's limit, even if a third of the stack is in use", () => {
+      const depth = Math.floor(fullDepth() / 3);
+      for (const body of RECURSIONS)
+        expect(() => below(depth, recur(body)), body).toThrow(expect.objectContaining({ code: "TOO_DEEP" }));
+    });
+
+    it("A stack overflow of the host is a fault of the node, and gives no receipt", () => {
+      expect(() => below(Math.floor(0.93 * fullDepth()), recur(RECURSIONS[2] as string))).toThrow(NodeFault);
+      expect(twice("return ++calls")).toContain('"result":1');
+    });
   });
 
-  it("A stack overflow of the host is a fault of the node, and gives no receipt", () => {
-    expect(() => below(Math.floor(0.93 * fullDepth()), recur(RECURSIONS[2] as string))).toThrow(NodeFault);
-    expect(twice("return ++calls")).toContain('"result":1');
-  });
-});
+  describe("the other calls of isolated code", () => {
+    const pack = async (source: string, version = 1) => moveToRuntime(await packSource(source, version), runtime);
+    const LOOP = "() => { for (;;); }";
+    const tooMany = expect.objectContaining({ code: "TOO_MANY_STEPS" });
 
-describe("the other calls of isolated code", () => {
-  const LOOP = "() => { for (;;); }";
-  const tooMany = expect.objectContaining({ code: "TOO_MANY_STEPS" });
+    it("A query has the limit of a transaction", () => {
+      expect(() => application.ask?.("run", 0, newState(), QUERY)).toThrow(tooMany);
+    });
 
-  it("A query has the limit of a transaction", () => {
-    expect(() => application.ask?.("run", 0, newState(), QUERY)).toThrow(tooMany);
-  });
-
-  it(
-    "A schema, `admit` or a guard that never ends refuses the transaction, and the application still loads",
-    { tags: ["release"] },
-    async () => {
-      const looping = loadIsolatedApplication(
-        await packSource(`export default application("odd", {})
+    it(
+      "A schema, `admit` or a guard that never ends refuses the transaction, and the application still loads",
+      { tags: ["release"] },
+      async () => {
+        const looping = loadIsolatedApplication(
+          await pack(`export default application("odd", {})
         .operation("bySchema", { "~standard": { version: 1, vendor: "none", validate: ${LOOP} } }, () => 1)
         .operation("byGuard", any, { admit: ${LOOP}, run: ${LOOP} }, () => 1)
         .operation("byAdmit", any, () => 1)
         .admit(([name]) => { while (name === "byAdmit"); });`),
-      );
-      for (const name of ["bySchema", "byGuard", "byAdmit"])
-        expect(looping.screen?.(encodePayload({ [name]: 0 }), newState(), BLOCK)).toEqual({
-          ok: false,
-          error: tooMany,
-        });
-      expect(outcomeOf(looping, { byAdmit: 0 })).toBe('{"ok":true,"result":1}');
-    },
-  );
+        );
+        for (const name of ["bySchema", "byGuard", "byAdmit"])
+          expect(looping.screen?.(encodePayload({ [name]: 0 }), newState(), BLOCK)).toEqual({
+            ok: false,
+            error: tooMany,
+          });
+        expect(outcomeOf(looping, { byAdmit: 0 })).toBe('{"ok":true,"result":1}');
+      },
+    );
 
-  it("An application with 1,000 versions stays within the steps and the stack of the runtime", async () => {
-    const source = `let newest = application("odd", { rows: collection().versioned() }).operation("add", any, () => 1);
+    it("An application with 1,000 versions stays within the steps and the stack of the runtime", async () => {
+      const source = `let newest = application("odd", { rows: collection().versioned() }).operation("add", any, () => 1);
       for (let version = 2; version <= 1000; version++) newest = newest.nextVersion();
       export default newest;`;
-    const aged = loadIsolatedApplication(await packSource(source, 1_000));
-    const state = newState();
-    aged.initialize(null, state, 1_000);
-    expect(aged.describe?.()).toMatchObject({ operations: { add: {} }, versioned: ["rows"] });
-    const receipt = aged.execute(encodePayload({ add: 0 }), state, { ...BLOCK, version: 1_000 });
-    expect(Buffer.from(receipt).toString()).toBe('{"ok":true,"result":1}');
-  });
+      const aged = loadIsolatedApplication(await pack(source, 1_000));
+      const state = newState();
+      aged.initialize(null, state, 1_000);
+      expect(aged.describe?.()).toMatchObject({ operations: { add: {} }, versioned: ["rows"] });
+      const receipt = aged.execute(encodePayload({ add: 0 }), state, { ...BLOCK, version: 1_000 });
+      expect(Buffer.from(receipt).toString()).toBe('{"ok":true,"result":1}');
+    });
 
-  it(
-    "A migration keeps its variables while queries run, and each of its steps has the limit",
-    { tags: ["release"] },
-    async () => {
-      const source = `let moved = 0;
+    it(
+      "A migration keeps its variables while queries run, and each of its steps has the limit",
+      { tags: ["release"] },
+      async () => {
+        const source = `let moved = 0;
       export default application("odd", { rows: collection() }).query("moved", any, () => moved)
         .nextVersion({}, function* ({ rows }) { while (moved < 2) { rows.set(++moved, true); yield; } for (;;); });`;
-      const next = loadIsolatedApplication(await packSource(source, 2));
-      const state = newState();
-      const steps = next.prepare?.(state, 2, 6);
-      for (const rows of [1, 2]) {
-        expect(steps?.next().done).toBe(false);
-        expect([state.entries.size, next.ask?.("moved", 0, state, QUERY)]).toEqual([rows, { ok: true, value: 0 }]);
-      }
-      expect(() => steps?.next()).toThrow(tooMany);
-    },
-  );
+        const next = loadIsolatedApplication(await pack(source, 2));
+        const state = newState();
+        const steps = next.prepare?.(state, 2, 6);
+        for (const rows of [1, 2]) {
+          expect(steps?.next().done).toBe(false);
+          expect([state.entries.size, next.ask?.("moved", 0, state, QUERY)]).toEqual([rows, { ok: true, value: 0 }]);
+        }
+        expect(() => steps?.next()).toThrow(tooMany);
+      },
+    );
 
-  it.each([
-    ["for (const text = 'a'.repeat(1e6); ; ) cairnHost.log(text);", "more than 500000000 steps"],
-    ['import "node:fs";', "main.ts imports node:fs, which isolated code does not have"],
-    ['import "../../../../etc/passwd";', "which isolated code does not have"],
-    ["\nthrow new RangeError('no');", "RangeError: no at <anonymous> (main.ts:2"],
-    ["await new Promise(() => {});", "it does not finish loading"],
-    ["", "something else than text"],
-  ])("Code that cannot be loaded (`%s`) is unfit, and fails each transaction", (source, why) => {
-    const unfit = fromScript(source);
-    expect(unfit.unfit).toContain(why);
-    expect(outcomeOf(unfit, { run: 0 })).toBe("ENGINE_FAULT: the application cannot be loaded");
+    it.each([
+      ["for (const text = 'a'.repeat(1e6); ; ) cairnHost.log(text);", "more than 500000000 steps"],
+      ['import "node:fs";', "main.ts imports node:fs, which isolated code does not have"],
+      ['import "../../../../etc/passwd";', "which isolated code does not have"],
+      ["\nthrow new RangeError('no');", "RangeError: no at <anonymous> (main.ts:2"],
+      ["await new Promise(() => {});", "it does not finish loading"],
+      ["", "something else than text"],
+    ])("Code that cannot be loaded (`%s`) is unfit, and fails each transaction", (source, why) => {
+      const unfit = fromScript(source, 1, runtime);
+      expect(unfit.unfit).toContain(why);
+      expect(outcomeOf(unfit, { run: 0 })).toBe("ENGINE_FAULT: the application cannot be loaded");
+    });
   });
 });
 

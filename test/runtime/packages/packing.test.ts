@@ -56,7 +56,7 @@ it(
       "return size",
       "return walk(300)",
     );
-    expect(Buffer.from(packed.bytes).toString("utf8", 0, 19)).toBe("//// cairn packed 3");
+    expect(Buffer.from(packed.bytes).toString("utf8", 0, 19)).toBe("//// cairn packed 4");
     const application = loadIsolatedApplication(packed);
     for (const each of [application, loadIsolatedApplication(packed, { isFounding: true })])
       expect(outcomeOf(each, { run: 0 })).toBe('{"ok":true,"result":2300}');
