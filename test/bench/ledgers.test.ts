@@ -3,10 +3,12 @@ import { expect, test, vi } from "vitest";
 import { measureLoad } from "../../tools/bench/comparison/load.ts";
 import { type ComparedSystem, measureInterleaved } from "../../tools/bench/comparison/interleavedRuns.ts";
 import { BankWorkload } from "../../tools/bench/ledgers/bank.ts";
-import type { LedgerMember } from "../../tools/bench/ledgers/ledger.ts";
+import type { KeyedCalls, LedgerMember, Transfer } from "../../tools/bench/ledgers/ledger.ts";
 import { measureLedger } from "../../tools/bench/ledgers/measurements.ts";
 
 type Balances = Map<string, number>;
+
+const WORKLOAD = { accounts: 5, inflight: 2, seconds: 0.02, warmUp: 0 };
 
 /** Makes two members. `onRestart` may change the balances of a member. */
 function makeMembers(onRestart?: (balances: Balances) => unknown): LedgerMember[] {
@@ -37,14 +39,43 @@ test.each<[string, (balances: Balances) => unknown, string]>([
   ["missing", (balances) => balances.delete("account-4"), "organisation 1 has nothing in account-4"],
   ["extra", (balances) => balances.set("stray", 7), "organisation 1 has 7 in stray instead of nothing"],
 ])("A turn fails if one balance of one organisation is %s", async (_, damage, message) => {
-  const workload = { accounts: 5, inflight: 2, seconds: 0.02, warmUp: 0 };
   await expect(
     measureLedger(
       async () => makeMembers(damage),
-      workload,
+      WORKLOAD,
       () => undefined,
     ),
   ).rejects.toThrow(message);
+});
+
+/** Measures members that have keyed calls. @param countRuns says how often a call runs, by whether its key is new */
+function measureKeyedCalls(countRuns: (kind: keyof KeyedCalls, isNew: boolean) => number) {
+  const used = new Set<string>();
+  const members = makeMembers().map((member): LedgerMember => {
+    const send = (kind: keyof KeyedCalls) => async (input: Transfer, key: string) => {
+      const runs = countRuns(kind, !used.has(key));
+      used.add(key);
+      for (let run = 0; run < runs; run++) await member.submit("transfer", input);
+    };
+    return {
+      ...member,
+      keyedCalls: { transfer: send("transfer"), transferWithApproval: send("transferWithApproval") },
+    };
+  });
+  return measureLedger(async () => members, WORKLOAD, vi.fn());
+}
+
+test("Only a system with keyed calls has the rows with keys and approvals", async () => {
+  const common = ["first-commit", "queries", "repeated", "transfers", "lone", "restart"];
+  expect(Object.keys(await measureLedger(async () => makeMembers(), WORKLOAD, vi.fn()))).toEqual(common);
+  expect(Object.keys(await measureKeyedCalls((_, isNew) => Number(isNew)))).toEqual([...common, "keyed", "approvals"]);
+});
+
+test.each(["transfer", "transferWithApproval"])("A turn fails unless a keyed %s runs exactly once", async (faulty) => {
+  for (const runs of [0, 1])
+    await expect(measureKeyedCalls((kind, isNew) => (kind === faulty ? runs : Number(isNew)))).rejects.toThrow(
+      /organisation 0 has \d+ in account-\d instead of \d+/,
+    );
 });
 
 test("New queries never repeat an input, repeated ones do, and a wrong answer fails both", async () => {

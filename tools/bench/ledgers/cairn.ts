@@ -9,39 +9,50 @@ import { type NodeProcess, runProgram } from "../../network/processes.ts";
 import { type Client, COMMAND, importClientLibrary } from "../comparison/checkouts.ts";
 import { type LedgerMember, ORGANISATIONS, type StartLedger, TIMEOUT_MS } from "./ledger.ts";
 
-/** Source of the bank application. tools/fabric/chaincode/bank.cjs implements the same bank for Fabric. */
+/** Source of the bank application. tools/fabric/chaincode/bank.cjs implements the same bank for Fabric, without `pay`. */
 const BANK = `
-import { accounts, allow } from "cairn-ledger/accounts/v2";
+import { accounts, allow, approvedBy } from "cairn-ledger/accounts/v2";
 import { application, collection, fail } from "cairn-ledger/application";
 import { z } from "zod";
 
 const name = z.string().min(1).max(64);
 const amount = z.number().int().positive();
+const transfer = z.object({ from: name, to: name, amount });
 const clerk = allow("clerk");
+const clerkAndAdmin = approvedBy([{ role: "clerk" }, { role: "admin" }]);
+
+function move({ from, to, amount }, { balances }) {
+  const source = balances.get(from) ?? fail("NO_BALANCE", from);
+  const target = balances.get(to) ?? fail("NO_BALANCE", to);
+  if (from === to || source < amount) fail("REFUSED", from);
+  balances.set(from, source - amount);
+  balances.set(to, target + amount);
+}
 
 export default application("bank", { balances: collection<number>() })
   .strict()
-  .use(accounts({ roles: ["clerk"] }))
+  .idempotencyKeys()
+  .use(accounts({ roles: ["clerk"], inbox: true }))
   .operation("open", z.object({ ids: z.array(name), amount }), clerk, ({ ids, amount }, { balances }) => {
     for (const id of ids) balances.set(id, amount);
   })
-  .operation("transfer", z.object({ from: name, to: name, amount }), clerk, ({ from, to, amount }, { balances }) => {
-    const source = balances.get(from) ?? fail("NO_BALANCE", from);
-    const target = balances.get(to) ?? fail("NO_BALANCE", to);
-    if (from === to || source < amount) fail("REFUSED", from);
-    balances.set(from, source - amount);
-    balances.set(to, target + amount);
-  })
+  .operation("transfer", transfer, clerk, move)
+  .operation("pay", transfer.extend({ reference: name }), clerkAndAdmin, move)
   .query("balance", z.object({ id: name, nonce: z.number() }), ({ id }, { balances }) => balances.get(id) ?? null)
   .query("page", z.object({ after: z.string() }), ({ after }, { balances }) => [
     ...balances.entries({ after, limit: 2000 }),
   ]);
 `;
 
-type Call = (input: object, options: { readonly timeoutMs: number }) => Promise<unknown>;
+type Call<Answer = unknown> = (
+  input: object,
+  options: { readonly timeoutMs: number; readonly idempotencyKey?: string },
+) => Promise<Answer>;
 
 interface BankClient {
-  readonly submit: Record<"addAccount" | "open" | "transfer", Call>;
+  readonly submit: Record<"addAccount" | "open" | "transfer" | "approve", Call> & {
+    readonly pay: Call<{ readonly result: { readonly request: string } }>;
+  };
   readonly query: Record<"balance" | "page", Call>;
 }
 
@@ -99,6 +110,15 @@ async function connectClerkClient(
       await clerk.submit[name](input, options);
     },
     query: (name, input) => clerk.query[name](input, options),
+    keyedCalls: {
+      transfer: (input, idempotencyKey) => clerk.submit.transfer(input, { ...options, idempotencyKey }),
+      transferWithApproval: async (input, idempotencyKey) => {
+        const keyed = { ...options, idempotencyKey };
+        // The reference tells equal transfers apart, of which only one could wait at a time.
+        const { result } = await clerk.submit.pay({ ...input, reference: idempotencyKey }, keyed);
+        await admin.submit.approve({ request: result.request }, keyed);
+      },
+    },
     stopNode: () => node.stop("SIGTERM"),
     startNode: () => node.start([], command),
   };

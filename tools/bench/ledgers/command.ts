@@ -54,13 +54,15 @@ function makeCommand() {
       `
 Rows:
   transfers     signed transfers between random accounts, each until its commit
+  keyed         the same with a new idempotency key each, as a gateway sends them; not on Fabric
+  approvals     transfers that a clerk requests and an administrator approves, both with a key; not on Fabric
   queries       reads of a balance whose inputs never repeat, so that no answer can be reused
   repeated      reads of the same ${REPEATED_INPUTS} balances
   lone          one transfer at a time, and the bytes that each organisation writes for it
   restart       time from the start of a stopped node until it answers a query
   first-commit  time from an empty folder to the first commit
 
-Each system takes a minute or two for a turn. Ctrl-C reports the finished turns as a partial result.
+Each system takes one to three minutes for a turn. Ctrl-C reports the finished turns as a partial result.
 The servers keep their data below TMPDIR, which must be on a disk. Their CPU time and writes come from /proc.
 The benchmark needs openssl on the PATH.
 

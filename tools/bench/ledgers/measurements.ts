@@ -4,25 +4,32 @@ import type { Layout } from "../comparison/report.ts";
 import type { Figures } from "../comparison/interleavedRuns.ts";
 import { warmUpFor } from "../warmUp.ts";
 import { BankWorkload, REPEATED_INPUTS } from "./bank.ts";
-import type { LedgerMember } from "./ledger.ts";
+import type { KeyedCalls, LedgerMember } from "./ledger.ts";
 
 export interface Workload {
   readonly accounts: number;
   readonly inflight: number;
   /** Duration of each measurement under load, s. */
   readonly seconds: number;
-  /** Time of the warm-up, s. One half is transfers, and the other half queries. Default: until each rate is steady. */
+  /**
+   * Time of the warm-up, s. One half is transfers, and the other half queries. Each row with keys adds a quarter of it.
+   * Default: until each rate is steady.
+   */
   readonly warmUp?: number | undefined;
 }
 
 /** Transfers in flight during the warm-up. A low number yields many blocks, so per-block code warms up too. */
 const WARM_UP_IN_FLIGHT = 32;
 
+const KEYED_ROWS: Readonly<Record<string, keyof KeyedCalls>> = { keyed: "transfer", approvals: "transferWithApproval" };
+
 export function makeReportLayout({ inflight }: Workload): Layout {
   const rate = ["perSecond", "serversUs", "clientUs"];
   return {
     rows: [
       { row: "transfers", title: `transfers, ${inflight} in flight`, figures: [...rate, "conflictPercent"] },
+      { row: "keyed", title: `transfers with an idempotency key, ${inflight} in flight`, figures: rate },
+      { row: "approvals", title: `transfers with a request and an approval, ${inflight} in flight`, figures: rate },
       { row: "queries", title: `queries with new inputs, ${inflight} in flight`, figures: rate },
       { row: "repeated", title: `queries that repeat ${REPEATED_INPUTS} inputs, ${inflight} in flight`, figures: rate },
       { row: "lone", title: "one transfer at a time", figures: ["p50Ms", "writtenKiB", "serversUs", "clientUs"] },
@@ -70,12 +77,10 @@ export async function measureLedger(
     awaitLaggingServers: () => bank.awaitAllNodesCaughtUp(),
   };
   const queries: Load = { ...load, call: (caller) => bank.queryUncachedBalance(caller) };
+  const warmUpInFlight = Math.min(inflight, WARM_UP_IN_FLIGHT);
   if (warmUp !== 0) {
-    for (const each of [{ ...transfers, inFlight: Math.min(inflight, WARM_UP_IN_FLIGHT) }, queries])
-      await warmUpFor(
-        warmUp && warmUp / 2,
-        async (during) => (await measureLoad({ ...each, end: { seconds: during } })).perSecond,
-      );
+    for (const each of [{ ...transfers, inFlight: warmUpInFlight }, queries])
+      await warmUpLoad(each, warmUp && warmUp / 2);
     note("warmed up");
   }
   // Measures the queries first, while the connections from the warm-up are still open.
@@ -85,9 +90,21 @@ export async function measureLedger(
   const lone = await measureLoad({ ...transfers, inFlight: 1 });
   record("lone", { ...lone, writtenKiB: lone.writtenBytes / 1_024 / members.length });
   record("restart", await measureRestart(bank, members));
+  // These rows come last, so that the others have the same history on every system.
+  for (const [row, kind] of members[0]?.keyedCalls ? Object.entries(KEYED_ROWS) : []) {
+    const keyed: Load = { ...transfers, call: (caller) => bank.transferWithKey(caller, kind) };
+    // The balances show at the end whether this repetition has run again.
+    await bank.transferWithKey(0, kind, 2);
+    if (warmUp !== 0) await warmUpLoad({ ...keyed, inFlight: warmUpInFlight }, warmUp && warmUp / 4);
+    record(row, await measureLoad(keyed));
+  }
   await bank.checkAllBalances();
   note("every organisation has the right balances");
   return rows;
+}
+
+async function warmUpLoad(load: Load, seconds: number | undefined): Promise<void> {
+  await warmUpFor(seconds, async (during) => (await measureLoad({ ...load, end: { seconds: during } })).perSecond);
 }
 
 /** Measures the time from the start of a node that has missed no transaction until it answers with the newest state. */
