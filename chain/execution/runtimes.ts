@@ -22,7 +22,7 @@ export const FIRST_RUNTIME = {
 
 /** The runtime that every newly packed file names. */
 export const NEWEST_RUNTIME = {
-  hash: "5a4b23956c4dc040b6aee3a3ac243019617b922e7190cac6fc908abc86b7e147",
+  hash: "b19c75102a06dde8d8c22771591555f8be95eec887db677e3f7984665d1b4dfe",
   release: "3.12.0",
   rules: NAMED_RUNTIME_RULES,
 } as const satisfies Runtime;

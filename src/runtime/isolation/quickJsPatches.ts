@@ -27,11 +27,13 @@ interface Patch {
 const IMPORTED_FUNCTIONS = 12;
 /** The tags of the two ways to store a text: in one piece, or as a *rope*, which is a tree of joined pieces. */
 const [FLAT_TAG, ROPE_TAG] = [-7, -6];
-const [EQUAL, OR, I64_SHIFT_RIGHT, I64_WRAP] = [0x46, 0x72, 0x88, 0xa7];
+const [EQUAL, OR, I64_SHIFT_RIGHT, I64_WRAP, I64_STORE] = [0x46, 0x72, 0x88, 0xa7, 0x37];
+const WORD_ALIGNMENT = 2;
 
 const get = (local: number): Code => [OP.localGet, local];
 const constant = (value: number): Code => [OP.i32Const, encodeSignedLeb(value)];
 const call = (index: number, ...given: Code[]): Code => [given, OP.call, encodeUnsignedLeb(index)];
+const load = (at: Code, offset: number): Code => [at, OP.firstLoad, WORD_ALIGNMENT, encodeUnsignedLeb(offset)];
 const isText = (tag: Code): Code => [tag, constant(-FLAT_TAG), OP.add, constant(2), OP.less];
 /** The start of a function whose locals are all i32. */
 const declareLocals = (count: number): Code => [1, count, TYPE.i32];
@@ -82,6 +84,53 @@ const SPREAD_TEXT: Patch = {
   ],
 };
 
+const PARSE_STATEMENT = 1029;
+/** Offsets of `cur_func` in the state of the compiler, and of `scope_level` and `top_break` in that function. */
+const FIELD = { compiledFunction: 96, scope: 124, enclosingStatement: 280 };
+
+/**
+ * `continue` in `for (let i …; …; …)` skips the instruction that gives the next round its own `i`, so that closures of
+ * different rounds share it. The compiler notes for each loop which scopes a jump leaves. The patch notes the scope
+ * around the loop, in local 10, as the compiler does for `for … of`.
+ */
+const SCOPE_AFTER_CONTINUE: Patch = {
+  function: PARSE_STATEMENT,
+  after: [get(3), load([get(0), constant(FIELD.compiledFunction), OP.add], 0), OP.localTee, 4, load([], FIELD.scope)],
+  insert: [OP.drop, get(10)],
+};
+
+const [PUSH_SCOPE, EMIT_LABEL, CLOSE_SCOPES] = [704, 714, 1107];
+/** Makes the compiler, in local 0, emit the instruction that detaches the variables of one scope from their closures. */
+const leaveScope = (scope: Code): Code => call(CLOSE_SCOPES, get(0), scope, [scope, constant(1), OP.subtract]);
+
+/**
+ * An exception leaves blocks without detaching their variables, so the next round of a loop overwrites what closures
+ * have captured. The patch makes `push_scope` leave a scope, in local 4, before entering it. It does so only within a
+ * statement that can be jumped out of, as every loop is.
+ */
+const SCOPE_AFTER_THROW: Patch = {
+  function: PUSH_SCOPE,
+  after: [OP.i64Const, encodeSignedLeb(-1), I64_STORE, WORD_ALIGNMENT, 12],
+  insert: [load(get(2), FIELD.enclosingStatement), OP.if, TYPE.none, leaveScope(get(4)), OP.end],
+};
+
+/** An exception jumps to `catch` behind the code of `push_scope`, so the variable of `catch` needs its own patch. */
+const CATCH_AFTER_THROW: Patch = {
+  function: PARSE_STATEMENT,
+  after: [call(PUSH_SCOPE, get(0)), OP.drop, call(EMIT_LABEL, get(0), get(2))],
+  insert: leaveScope(load(load(get(0), FIELD.compiledFunction), FIELD.scope)),
+};
+
+/**
+ * `normalize` drops the Hangul vowel U+11A7 after a syllable, because it takes it for the final consonant number 0. The
+ * patch rules out that number, in local 1.
+ */
+const HANGUL_VOWEL: Patch = {
+  function: 1258,
+  after: [constant(0x11a7), OP.subtract, OP.localTee, 1, constant(27), OP.greater],
+  insert: [get(1), constant(0), EQUAL, OR],
+};
+
 /**
  * `js_random_bytes` draws the key of all hash tables, and the node gives it no entropy. The hash multiplies by the key,
  * so with a key of zeros many texts and numbers would collide. The patch fills the key with a fixed byte.
@@ -99,6 +148,10 @@ const PATCHES: Readonly<Record<string, readonly Patch[]>> = {
     ROPE_EQUALITY,
     ROPE_BESIDE_BIGINT,
     SPREAD_TEXT,
+    SCOPE_AFTER_CONTINUE,
+    SCOPE_AFTER_THROW,
+    CATCH_AFTER_THROW,
+    HANGUL_VOWEL,
     HASH_KEY,
   ],
 };

@@ -2,7 +2,7 @@
 import { runInNewContext } from "node:vm";
 import type { Runtime } from "../../../chain/execution/runtimes.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
-import { newState, packSource, QUERY } from "./guests.ts";
+import { moveToRuntime, newState, packSource, QUERY } from "./guests.ts";
 
 export type Evaluate = (program: string) => string;
 
@@ -20,6 +20,12 @@ const appended = (text, size) => { let all = ""; for (let at = 0; at < text.leng
 const prepended = (text, size) => { let all = ""; for (let at = text.length; at > 0; at -= size) all = text.slice(Math.max(0, at - size), at) + all; return all; };
 const after = (value, change) => [change(value), value];
 const count = (keys) => { const sums = {}; for (const key of keys) sums[key] = (sums[key] ?? 0) + 1; return sums; };
+const trace = (run) => {
+  const seen = [];
+  function* counted() { try { yield 1; yield 2; } finally { seen.push("closed"); } }
+  try { for (const each of run(seen, counted)) seen.push(each); } catch (error) { seen.push(error.name ?? error); }
+  return seen.map((each) => (typeof each === "function" ? each() : each)).join(" ");
+};
 const show = (value) => {
   if (typeof value === "string") return JSON.stringify(value);
   if (typeof value === "bigint") return value + "n";
@@ -36,7 +42,7 @@ export const evaluateInNode: Evaluate = runInNewContext(`"use strict"; ${PRELUDE
 /** The programs run in a query of a newly packed application, so they have its corrections of built-ins. */
 export async function createEvaluator(runtime: Runtime): Promise<Evaluate> {
   const packed = await packSource(`${PRELUDE} export default application("odd", {}).query("run", any, evaluate);`);
-  const application = loadIsolatedApplication({ ...packed, runtime: runtime.hash, code: runtime.hash });
+  const application = loadIsolatedApplication(moveToRuntime(packed, runtime));
   return (program) => {
     const answer = application.ask?.("run", program, newState(), QUERY);
     return answer?.ok ? (answer.value as string) : JSON.stringify(answer);

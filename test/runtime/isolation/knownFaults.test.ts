@@ -33,6 +33,30 @@ it.for<[rule: string, program: string, right: string, first: string]>([
     '"false,false"',
   ],
   ["A text spreads into an object", 'JSON.stringify({ ..."ab", ...7, ...null }).length', "17", "2"],
+  [
+    "Closures keep the counter of a round that ends with continue",
+    "trace(function* (seen) { for (let i = 0; i < 3; i++) { seen.push(() => i); if (i === 1) continue; } })",
+    '"0 1 2"',
+    '"0 2 2"',
+  ],
+  [
+    "Closures keep the variables of a round that throws",
+    "trace(function* (seen) { for (const i of [0, 1, 2]) try { const own = i; seen.push(() => own); throw i; } catch {} })",
+    '"0 1 2"',
+    '"2 2 2"',
+  ],
+  [
+    "Closures keep an error that is thrown on",
+    "trace(function* (seen) { for (const i of [0, 1, 2]) try { try { throw i; } catch (error) { seen.push(() => error); throw error; } } catch {} })",
+    '"0 1 2"',
+    '"2 2 2"',
+  ],
+  [
+    "Normalizing keeps an old Hangul vowel, and composes a final consonant",
+    String.raw`escape("\uac00\u11a7 \uac00\u11a8".normalize())`,
+    '"%uAC00%u11A7%20%uAC01"',
+    '"%uAC00%20%uAC01"',
+  ],
   ["An invalid argument makes a date invalid", "const date = new Date(0); date.setHours(NaN); +date", "NaN", "0"],
   ["A destructured rest parameter adds no length", "((first, ...[second]) => 0).length", "1", "2"],
   [
@@ -44,6 +68,10 @@ it.for<[rule: string, program: string, right: string, first: string]>([
 ])("%s", ([, program, right, first]) => {
   const [node, newest, old] = [evaluateInNode, inNewest, inFirst].map((evaluate) => evaluate(TEXTS + program));
   expect({ node, newest, old }).toEqual({ node: right, newest: right, old: first });
+});
+
+it("A date as SQL writes it keeps its offset west of Greenwich", () => {
+  expect(inNewest('new Date("2026-01-05 10:00:00-05").toJSON()')).toBe('"2026-01-05T15:00:00.000Z"');
 });
 
 it("A patch refuses a binary that lacks its place", () => {

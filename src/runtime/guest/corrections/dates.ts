@@ -12,8 +12,15 @@ const { parse } = NativeDate;
 const ZERO_MONTH_OR_DAY =
   /^(?:\d{4}[-/.](?:\d\d?[-/.])?00?(?!\d)|(?:00?[-/.]\d\d?|\d\d?[-/.]00?)[-/.]\d{4}|[a-z]{3,9} 00?,? \d{4})/i;
 
-function parseDate(text: string): number {
-  if (ZERO_MONTH_OR_DAY.test(text.trimStart())) return Number.NaN;
+/**
+ * Matches a time after a space that a zone follows directly, as SQL writes it: `2026-01-05 10:00:00-05`. The runtime
+ * needs a space before that zone, or it takes the minus sign for a separator and the offset for a part of the date.
+ */
+const TIME_BEFORE_ZONE = / \d\d?:\d\d(?::\d\d(?:\.\d+)?)?(?=[-+z])/i;
+
+function parseDate(given: string): number {
+  if (ZERO_MONTH_OR_DAY.test(given.trimStart())) return Number.NaN;
+  const text = given.includes(" ") ? given.replace(TIME_BEFORE_ZONE, "$& ") : given;
   const time = parse(text);
   // Retry in upper case and with at most nine decimals, because RFC 3339 allows lower case and any number of decimals.
   return Number.isNaN(time) ? parse(text.toUpperCase().replace(/(?<=:\d\d\.\d{9})\d+/, "")) : time;
