@@ -10,6 +10,7 @@ import { loadIsolatedApplication, type IsolationOptions } from "../isolation/iso
 import { Stopped } from "../isolation/runtimeErrors.ts";
 import { type PackFailure, packIsolated, type PackRequest, type PackResult } from "../packing/packIsolated.ts";
 import { findProjectFolder } from "../packing/sourceFiles.ts";
+import { runDeterministically } from "../trusted/deterministic.ts";
 import { loadForTest } from "../trusted/loadTrusted.ts";
 import { repeatInNode } from "./repeatInNode.ts";
 
@@ -47,7 +48,8 @@ export function loadIsolatedSource(
   });
   if (isolated.unfit !== undefined) return err({ code: "notIsolated", message: isolated.unfit });
   if (!hasDebuggerOrCoverage() || options.isFounding === true) return ok(isolated);
-  const exports = loadForTest(request.file);
+  // The process keeps its own time zone and language outside the repeated calls.
+  const exports = runDeterministically(() => loadForTest(request.file));
   isRepeated = exports.ok;
   if (exports.ok) return ok(repeatInNode(isolated, exports.value[exported] as Application, warn));
   warn(`breakpoints and coverage do not work in ${packed.name}, because Node.js cannot load it: ${exports.error}`);

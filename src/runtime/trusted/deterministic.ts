@@ -28,18 +28,49 @@ const UNSETTLED_PARTS = new RegExp(`(${VERSION_DEPENDENT_CHARACTERS.source}+)`, 
 
 type Method = (this: unknown, ...given: unknown[]) => unknown;
 
+/** Whether the replaced built-ins differ from the real ones now. */
+let isPinned = false;
+
 function replaceMethod(prototype: object, name: string, by: (method: Method) => Method): void {
   const method = (prototype as Readonly<Record<string, Method>>)[name] as Method;
   Object.defineProperty(prototype, name, { value: by(method), configurable: true, writable: true });
 }
 
-let isSame = false;
-
-/** Pins the time zone, locale and Unicode data for the whole process. Call it before loading any application module. */
+/**
+ * Pins the time zone, locale and Unicode data for the whole process, and for good unless it is called within
+ * {@link runDeterministically}. Call it before loading any application module.
+ */
 export function makeDeterministic(): void {
-  if (isSame) return;
-  isSame = true;
+  if (!isPinned) process.env["TZ"] = "UTC";
+  isPinned = true;
+}
+
+/** Pins the same as {@link makeDeterministic}, but only while `run` runs. */
+export function runDeterministically<T>(run: () => T): T {
+  if (isPinned) return run();
+  isPinned = true;
+  try {
+    return runInUtc(run);
+  } finally {
+    isPinned = false;
+  }
+}
+
+/** Sets the process's time zone to UTC while `run` runs. */
+export function runInUtc<T>(run: () => T): T {
+  const zone = process.env["TZ"];
+  if (zone === "UTC") return run();
   process.env["TZ"] = "UTC";
+  try {
+    return run();
+  } finally {
+    if (zone === undefined) delete process.env["TZ"];
+    else process.env["TZ"] = zone;
+  }
+}
+
+/** Replaces the built-ins that depend on the machine by ones that can be pinned. Call it once. */
+export function installPinnableBuiltIns(): void {
   // Replace the time zone's name with fixed text, because Node.js prints it in the machine's language.
   for (const name of ["toString", "toTimeString"]) {
     replaceMethod(
@@ -47,7 +78,8 @@ export function makeDeterministic(): void {
       name,
       (method) =>
         function (...given) {
-          return String(method.apply(this, given)).replace(/\(.*/, "(Coordinated Universal Time)");
+          const text = String(method.apply(this, given));
+          return isPinned ? text.replace(/\(.*/, "(Coordinated Universal Time)") : text;
         },
     );
   }
@@ -58,7 +90,7 @@ export function makeDeterministic(): void {
       (method) =>
         function (...given) {
           const text = String(this);
-          if (!VERSION_DEPENDENT_CHARACTERS.test(text)) return method.apply(this, given);
+          if (!isPinned || !VERSION_DEPENDENT_CHARACTERS.test(text)) return method.apply(this, given);
           return text
             .split(UNSETTLED_PARTS)
             .map((part, index) => (index % 2 === 1 ? part : method.apply(part, given)))
@@ -73,7 +105,7 @@ export function makeDeterministic(): void {
         name,
         (method) =>
           function (...given) {
-            given[at] ??= LANGUAGE;
+            if (isPinned) given[at] ??= LANGUAGE;
             return method.apply(this, given);
           },
       );
@@ -82,7 +114,10 @@ export function makeDeterministic(): void {
   for (const name of Object.getOwnPropertyNames(Intl) as (keyof typeof Intl)[]) {
     const made: unknown = Intl[name];
     if (typeof made !== "function" || !("prototype" in made)) continue;
-    const told = ([language = LANGUAGE, ...rest]: readonly unknown[]): unknown[] => [language, ...rest];
+    const told = ([language = isPinned ? LANGUAGE : undefined, ...rest]: readonly unknown[]): unknown[] => [
+      language,
+      ...rest,
+    ];
     const value = new Proxy(made, {
       construct: (target, given, newTarget) => Reflect.construct(target, told(given), newTarget) as object,
       apply: (target, self, given) => Reflect.apply(target, self, told(given)) as unknown,
