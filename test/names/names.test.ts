@@ -47,13 +47,13 @@ test.each([
 ])("The reference of %s is up to date", (name, page) => expectFile(`docs/reference/${name}.md`, page()));
 
 test("The values and types that the package exports are as expected", async () => {
-  const { exports } = JSON.parse(read("package.json")) as { exports: Record<string, { default?: string }> };
+  const { exports } = JSON.parse(read("package.json")) as { exports: Record<string, { types?: string }> };
   const lines: string[] = [];
-  for (const [entry, { default: built }] of Object.entries(exports)) {
+  for (const [entry, { types: declared }] of Object.entries(exports)) {
     const name = join("cairn-ledger", entry);
     lines.push(name);
-    if (built === undefined) continue;
-    const source = built.replace("./dist/", "").replace(/js$/, "ts");
+    if (declared === undefined) continue;
+    const source = declared.replace("./dist/", "").replace(/d\.ts$/, "ts");
     const values = Object.keys((await import(join(REPOSITORY, source))) as object);
     const types = namesExportedBy(read(source)).filter((each) => !values.includes(each));
     lines.push(...[...values, ...types.map((each) => `type ${each}`)].sort().map((each) => `  ${each}`));

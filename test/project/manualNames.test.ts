@@ -86,15 +86,15 @@ test("routes", { tags: ["slow"] }, async () => {
 
 test("imports", () => {
   const { exports } = JSON.parse(read("package.json")) as {
-    readonly exports: Readonly<Record<string, { readonly default: string }>>;
+    readonly exports: Readonly<Record<string, { readonly types: string }>>;
   };
   const imports = found(/^import (?:type )?\{[^}]+\} from "cairn-ledger.*";$/gm).flatMap(({ file, name: line }) => {
     const [, names = "", entry = ""] = /\{(.*)\} from "cairn-ledger(.*)"/.exec(line) ?? [];
     const source = (
       exports[`.${entry.replace("-client", "/client")}`] ?? exports[`.${entry.replace("-client", "")}`]
-    )?.default
+    )?.types
       .replace("./dist/", "")
-      .replace(/js$/, "ts");
+      .replace(/d\.ts$/, "ts");
     const words = source === undefined ? [] : read(source).split(/\W+/);
     return names
       .split(",")

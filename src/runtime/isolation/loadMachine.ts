@@ -1,11 +1,9 @@
 /** Loads isolated code into a {@link Machine}, an instance of the runtime, and caches the result. */
-import { join } from "node:path";
 import { BoundedMap } from "../../../base/boundedMap.ts";
 import { CALL_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
-import { VERSION } from "../../node/release.ts";
 import { createHostFunctions } from "./hostFunctions.ts";
 import { loadProgram, type Program } from "./largeStackLoading.ts";
-import { MemoryImageCache } from "./memoryImageCache.ts";
+import { type MemoryImageCache, openDiskCache } from "./memoryImageCache.ts";
 import { type Image, Machine } from "./machine.ts";
 import { Stopped } from "./runtimeErrors.ts";
 
@@ -22,17 +20,11 @@ const MACHINES_MAX = 4;
 /** LRU cache of loaded QuickJS instances by code hash, the most recently used last. */
 const machines = new BoundedMap<string, Machine>(MACHINES_MAX);
 
-let cache = openImageCache();
+let cache = openDiskCache();
 
-/**
- * Opens the disk cache of runtime memory snapshots, inside Node's compile cache. Disabled when running from source,
- * because no version identifies that code.
- */
-function openImageCache(): MemoryImageCache | undefined {
-  const { NODE_COMPILE_CACHE: folder, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
-  const user = process.geteuid?.();
-  if (!folder || disabled !== undefined || user === undefined || VERSION.endsWith("+source")) return undefined;
-  return new MemoryImageCache(join(folder, `images-${user}`), VERSION);
+/** Gives a cache of images to a process that the command `cairn` has not started, such as a test. */
+export function enableImageCache(images: MemoryImageCache | undefined): void {
+  cache = images;
 }
 
 /**

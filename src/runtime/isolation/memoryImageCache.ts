@@ -1,7 +1,7 @@
 /**
- * Caches images of loaded applications' runtime memory, and their descriptions, on disk for other processes. An image
- * affects execution results, so a file is used only if it is intact, matches the key, and no other user can have
- * written it.
+ * Caches images of loaded applications' runtime memory on disk for other processes, and likewise their descriptions,
+ * the applications that tests have packed, and Cairn's tarball. An image affects execution results, so a file is used
+ * only if it is intact, matches the key, and no other user can have written it.
  */
 import { createHash, randomUUID } from "node:crypto";
 import {
@@ -18,6 +18,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { deserialize, serialize } from "node:v8";
+import { VERSION } from "../../node/release.ts";
 import { FILE_MODES } from "../../system/ownership.ts";
 import { readBytes } from "../../system/textFile.ts";
 import { openDescriptor } from "../../system/descriptor.ts";
@@ -28,6 +29,17 @@ const CACHE_MAX_BYTES = 128 * 1024 * 1024;
 const FILE_MIN_BYTES = 64 * 1024;
 const CHECKSUM_BYTES = 32;
 const SUFFIX = ".image";
+
+/**
+ * Opens this build's cache, inside Node's compile cache. Sources that are not built have none, because no version
+ * identifies that code.
+ */
+export function openDiskCache(folder = process.env["NODE_COMPILE_CACHE"]): MemoryImageCache | undefined {
+  const user = process.geteuid?.();
+  const isDisabled = process.env["NODE_DISABLE_COMPILE_CACHE"] !== undefined || VERSION.endsWith("+source");
+  if (!folder || isDisabled || user === undefined) return undefined;
+  return new MemoryImageCache(join(folder, `images-${user}`), VERSION);
+}
 
 /** A disk cache of snapshots of the runtime's memory. No method throws, because a miss only makes loading slower. */
 export class MemoryImageCache {

@@ -61,7 +61,7 @@ export class PackageChangeDetector {
 }
 
 /** Fingerprints a file by inode, ctime and size, because npm may give all files the same mtime. */
-function fingerprintFile(file: string, since = Number.POSITIVE_INFINITY): string {
+export function fingerprintFile(file: string, since = Number.POSITIVE_INFINITY): string {
   try {
     const stats = statSync(file, { throwIfNoEntry: false });
     if (stats === undefined) return "";
@@ -95,7 +95,8 @@ function toEntryPath({ parentPath, name }: Dirent): string {
   return join(parentPath, name);
 }
 
-function followLink(link: string): string {
+/** Returns the real path of a link; empty if it leads nowhere. */
+export function followLink(link: string): string {
   try {
     return realpathSync.native(link);
   } catch {

@@ -4,7 +4,9 @@ import { fileURLToPath } from "node:url";
 import { deserialize } from "node:v8";
 import { err, type Result } from "../../../base/result.ts";
 import { PACKED_CODE_MAX_BYTES } from "../../../chain/constants.ts";
+import { openDiskCache } from "../isolation/memoryImageCache.ts";
 import type { PackedApplication } from "./bundle.ts";
+import { areInputsUnchanged, type PackInputs } from "./packInputs.ts";
 import { recordFileHashes } from "./sourceFiles.ts";
 
 export interface PackRequest {
@@ -16,6 +18,7 @@ export interface PackRequest {
    */
   readonly wanted?: { readonly name: string; readonly version: number; readonly line: number };
   readonly findsOldForm?: boolean;
+  readonly recordsInputs?: boolean;
 }
 
 export interface PackFailure {
@@ -33,6 +36,8 @@ export interface PackResponse {
   readonly result: PackResult;
   /** Hashes of the files that were read; empty for files that were not found. */
   readonly hashes: ReadonlyMap<string, string>;
+  /** Undefined unless the request asks for them, and if one of them has changed during the packing. */
+  readonly inputs?: PackInputs | undefined;
 }
 
 /** Path of the packing process's entry, which the build bundles with the command. */
@@ -42,28 +47,50 @@ const PACK_PROCESS_PATH = import.meta.url.endsWith(".ts") ? "packProcess.ts" : "
  * Returns the arguments and environment of the packing process. Packing needs its own process, because the bundler is
  * asynchronous, and no environment variable may change the hash.
  */
-export function getPackProcessOptions(): { readonly args: readonly string[]; readonly env: NodeJS.ProcessEnv } {
-  const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
+export function getPackProcessOptions(cacheFolder = process.env["NODE_COMPILE_CACHE"]): {
+  readonly args: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+} {
+  const { NODE_DISABLE_COMPILE_CACHE } = process.env;
   return {
     // Pauses do not matter while packing, so the garbage collector is tuned for the least CPU time.
     args: ["--no-memory-reducer", "--single-threaded-gc", fileURLToPath(new URL(PACK_PROCESS_PATH, import.meta.url))],
-    env: { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE },
+    env: { NODE_COMPILE_CACHE: cacheFolder, NODE_DISABLE_COMPILE_CACHE },
   };
 }
 
 export function packIsolated(request: PackRequest): PackResult {
-  const { args, env } = getPackProcessOptions();
+  const { result, hashes } = runPackProcess(request);
+  recordFileHashes(hashes);
+  return result;
+}
+
+/**
+ * Packs an application for a test, or returns the cached result if none of its inputs has changed. A file for a chain
+ * must come from {@link packIsolated}, so that its hash follows from the sources alone.
+ */
+export function packForTest(request: PackRequest, cacheFolder: string | undefined): PackResult {
+  const cache = openDiskCache(cacheFolder);
+  // Node.js removes the types, and another installation of the same build may have other releases of its dependencies.
+  const key = JSON.stringify(["pack", process.version, import.meta.url, request]);
+  const known = cache?.read(key) as Omit<PackResponse, "hashes"> | undefined;
+  if (known?.inputs !== undefined && areInputsUnchanged(known.inputs)) return known.result;
+  const { result, inputs } = runPackProcess({ ...request, recordsInputs: cache !== undefined }, cacheFolder);
+  if (result.ok && inputs !== undefined) cache?.write(key, { result, inputs });
+  return result;
+}
+
+function runPackProcess(request: PackRequest, cacheFolder?: string): PackResponse {
+  const { args, env } = getPackProcessOptions(cacheFolder);
   const { status, signal, output, error } = spawnSync(process.execPath, [...args, JSON.stringify(request)], {
     env,
     stdio: ["ignore", "ignore", "pipe", "pipe"],
     maxBuffer: 8 * PACKED_CODE_MAX_BYTES,
   });
   const [, , errors, written] = output ?? [];
-  if (status !== 0 || !written)
-    return err({ code: "invalid", message: `it cannot be packed: ${error?.message ?? signal ?? String(errors)}` });
-  const { result, hashes } = deserialize(written) as PackResponse;
-  recordFileHashes(hashes);
-  return result;
+  if (status === 0 && written) return deserialize(written) as PackResponse;
+  const message = `it cannot be packed: ${error?.message ?? signal ?? String(errors)}`;
+  return { result: err({ code: "invalid", message }), hashes: new Map() };
 }
 
 /** @param option the flag or option by which the user asks for trusted code */

@@ -3,8 +3,9 @@
  * include them, and a package that misses one may silently fall back to a default.
  */
 import { existsSync, readdirSync } from "node:fs";
-import { dirname, join, posix } from "node:path";
+import { dirname, join, posix, sep } from "node:path";
 import type { Plugin } from "rolldown";
+import { recordInputs } from "./packInputs.ts";
 
 /** Matches `require("./locale/" + name)`, also with a template or an alias of `require`, and captures the folder. */
 const COMPUTED_REQUIRE = /[rR]equire\(["'`](\.[\w./-]{0,100}\/)(?:["'`] ?\+|\$\{)/g;
@@ -27,6 +28,7 @@ export const unpackedFilesPlugin: Plugin = {
 };
 
 function listScripts(folder: string): string[] {
+  recordInputs(() => [join(folder, sep)]);
   return existsSync(folder)
     ? readdirSync(folder)
         .filter((name) => /\.(?:js|json)$/.test(name))

@@ -4,12 +4,15 @@
  */
 import { readFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { provideCacheFolder } from "../../../bin/cacheFolder.js";
 import { type Application, TransactionFailed } from "../../../chain/execution/application.ts";
 import { getDefinitionSites, type Site } from "../../../src/application/callSites.ts";
 import { ApplicationFailed } from "../../../src/application/define.ts";
+import { enableImageCache } from "../../../src/runtime/isolation/loadMachine.ts";
+import { openDiskCache } from "../../../src/runtime/isolation/memoryImageCache.ts";
 import { RuntimeCallCache } from "../../../src/runtime/isolation/runtimeCallCache.ts";
 import { loadIsolatedSource } from "../../../src/runtime/loading/isolatedSource.ts";
-import { explainPackFailure } from "../../../src/runtime/packing/packIsolated.ts";
+import { explainPackFailure, packForTest } from "../../../src/runtime/packing/packIsolated.ts";
 import { isCairnSource } from "../../../src/runtime/packing/sourceFiles.ts";
 import { withGuardedGlobals } from "../../../src/runtime/trusted/globals.ts";
 import { hasNodeLoader, installHooks, loadForTest } from "../../../src/runtime/trusted/loadTrusted.ts";
@@ -81,7 +84,9 @@ function loadIsolatedCopy(
   isFounding = false,
 ): Application | undefined {
   const options = isFounding ? { isFounding } : { callCache: new RuntimeCallCache() };
-  const loaded = loadIsolatedSource({ file, wanted: { name, version, line } }, undefined, options);
+  const [request, cacheFolder] = [{ file, wanted: { name, version, line } }, provideCacheFolder()];
+  enableImageCache(openDiskCache(cacheFolder));
+  const loaded = loadIsolatedSource(request, undefined, { ...options, made: packForTest(request, cacheFolder) });
   if (loaded.ok) return loaded.value;
   if (loaded.error.code === "notExported") return undefined;
   throw new Error(
