@@ -95,7 +95,11 @@ export function decodeJson(bytes: Uint8Array): unknown {
 export function stringifySorted(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(stringifySorted).join(",")}]`;
   if (typeof value !== "object" || value === null) return JSON.stringify(value) ?? "null";
-  const fields = Object.entries(value).filter(([, field]) => field !== undefined);
-  fields.sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stringifySorted(field)}`).join(",")}}`;
+  const names = Object.keys(value).sort();
+  let fields = "";
+  for (let i = 0; i < names.length; i++) {
+    const field: unknown = value[names[i] as never];
+    if (field !== undefined) fields += (fields && ",") + JSON.stringify(names[i]) + ":" + stringifySorted(field);
+  }
+  return "{" + fields + "}";
 }

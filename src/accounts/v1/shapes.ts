@@ -32,8 +32,12 @@ function must(what: string): Issue {
 }
 
 function firstIssue(entries: readonly (readonly [name: string, issue: Issue | undefined])[]): Issue | undefined {
-  for (const [name, issue] of entries) if (issue !== undefined) return { ...issue, path: [name, ...issue.path] };
+  for (const [name, issue] of entries) if (issue !== undefined) return within(name, issue);
   return undefined;
+}
+
+function within(name: string, issue: Issue): Issue {
+  return { ...issue, path: [name, ...issue.path] };
 }
 
 function isFields(value: unknown): value is Fields {
@@ -74,9 +78,17 @@ export function object<T>(fields: { readonly [N in keyof T]: Shape<T[N]> }): Sha
   };
   return shape(json, (value) => {
     if (!isFields(value)) return must("be an object");
-    const unknown = Object.keys(value).find((name) => !Object.hasOwn(fields, name));
-    if (unknown !== undefined) return must(`not have the field ${JSON.stringify(unknown.slice(0, 80))}`);
-    return firstIssue(all.map(([name, field]) => [name, field.issueOf(value[name])]));
+    const names = Object.keys(value);
+    for (let i = 0; i < names.length; i++)
+      if (!Object.hasOwn(fields, names[i]!))
+        return must(`not have the field ${JSON.stringify(names[i]!.slice(0, 80))}`);
+    let first: Issue | undefined;
+    for (let i = 0; i < all.length; i++) {
+      const name = all[i]![0];
+      const issue = all[i]![1].issueOf(value[name]);
+      first ??= issue && within(name, issue);
+    }
+    return first;
   });
 }
 

@@ -1,6 +1,7 @@
 /**
  * Resolves the parties of an approval policy (the groups of accounts that must approve), and counts their approvals.
  */
+import { contains } from "../../application/libraryEntries.ts";
 import { getOrganisation, findOrganisationRemoval } from "./members.ts";
 import { type Caller, type NamedParty, failOperation, type Terms, type View } from "./state.ts";
 
@@ -76,7 +77,10 @@ function resolveParty(party: Party, requester: Caller, state: View): NamedParty 
     throw new TypeError('approvedBy: a party is an object, such as { role: "admin" }');
   // Reject unknown and undefined fields. Otherwise a typo or a failed lookup would default to any account of the
   // requester's organisation.
-  for (const [field, value] of Object.entries<unknown>(party)) {
+  const fields = Object.keys(party);
+  for (let i = 0; i < fields.length; i++) {
+    const field = fields[i] as keyof Party;
+    const value: unknown = party[field];
     if (!PARTY_FIELDS.includes(field))
       throw new TypeError(`approvedBy: a party has no field ${field}, only ${PARTY_FIELDS.join(", ")}`);
     if (value === undefined || value === null) throw new TypeError(`approvedBy: the ${field} of a party is undefined`);
@@ -88,14 +92,13 @@ function resolveParty(party: Party, requester: Caller, state: View): NamedParty 
   // Fail only for an organisation that never existed. A removed organisation stays in the policy, because the other
   // approvals may suffice.
   for (const name of organisations)
-    if (!state.organisations.has(name) && findOrganisationRemoval(state, name) === undefined)
+    if (!contains(state.organisations, name) && findOrganisationRemoval(state, name) === undefined)
       getOrganisation(state, name);
-  return {
-    organisations: [...new Set(organisations)],
-    ...(role !== undefined && { roles: toArray(role) }),
-    ...(account !== undefined && { account }),
-    count,
-  };
+  const distinct = typeof organisation === "string" ? organisations : [...new Set(organisations)];
+  const roles = role === undefined ? undefined : toArray(role);
+  if (account === undefined)
+    return roles ? { organisations: distinct, roles, count } : { organisations: distinct, count };
+  return { organisations: distinct, ...(roles && { roles }), account, count };
 }
 
 function getAccountOrganisation(name: string, { namedAccounts }: View): string {
@@ -114,8 +117,18 @@ export function isPartyMember(party: NamedParty, caller: Caller): boolean {
   return organisations.includes(caller.organisation) && account === caller.name && hasRole(caller, roles);
 }
 
-/** Returns a function that finds an account's parties through an index by organisation and account name. */
+/** Number of parties up to which trying each takes fewer steps than an index. */
+const FEW_PARTIES = 4;
+
+function listOwnParties(parties: readonly NamedParty[], caller: Caller): NamedParty[] {
+  const own: NamedParty[] = [];
+  for (let i = 0; i < parties.length; i++) if (isPartyMember(parties[i]!, caller)) own.push(parties[i]!);
+  return own;
+}
+
+/** Returns a function that finds an account's parties. Many get an index by organisation and account name. */
 export function indexParties(parties: readonly NamedParty[]): (caller: Caller) => NamedParty[] {
+  if (parties.length <= FEW_PARTIES) return (caller) => listOwnParties(parties, caller);
   const byName = new Map<string, NamedParty[]>();
   for (const party of parties)
     for (const name of party.account === undefined ? party.organisations : [party.account]) {
@@ -123,14 +136,14 @@ export function indexParties(parties: readonly NamedParty[]): (caller: Caller) =
       byName.get(name)?.push(party);
     }
   return (caller) =>
-    [...(byName.get(caller.organisation) ?? []), ...(byName.get(caller.name) ?? [])].filter((party) =>
-      isPartyMember(party, caller),
-    );
+    listOwnParties([...(byName.get(caller.organisation) ?? []), ...(byName.get(caller.name) ?? [])], caller);
 }
 
 /** Number of approvals that these parties can give. */
 export function countPossibleApprovals(parties: readonly NamedParty[]): number {
-  return parties.reduce((sum, { organisations, count }) => sum + (organisations.length > 0 ? count : 0), 0);
+  let sum = 0;
+  for (let i = 0; i < parties.length; i++) if (parties[i]!.organisations.length > 0) sum += parties[i]!.count;
+  return sum;
 }
 
 /**
@@ -140,6 +153,25 @@ export function countPossibleApprovals(parties: readonly NamedParty[]): number {
  */
 export function countApprovals(parties: readonly NamedParty[], signers: readonly Caller[]): number {
   if (signers.length <= 1) return 1;
+  return parties.length <= FEW_PARTIES && canSeatInOrder(parties, signers)
+    ? signers.length
+    : matchSigners(parties, signers);
+}
+
+/** Whether each signer in turn finds a free place in one of its parties, so that nobody has to be moved. */
+function canSeatInOrder(parties: readonly NamedParty[], signers: readonly Caller[]): boolean {
+  const taken = [1];
+  for (let i = 1; i < signers.length; i++) {
+    let at = 0;
+    for (; at < parties.length; at++)
+      if ((taken[at] ??= 0) < parties[at]!.count && isPartyMember(parties[at]!, signers[i]!)) break;
+    if (at === parties.length) return false;
+    taken[at]!++;
+  }
+  return true;
+}
+
+function matchSigners(parties: readonly NamedParty[], signers: readonly Caller[]): number {
   const findParties = indexParties(parties);
   const holders = new Map(parties.map((party) => [party, [] as NamedParty[][]]));
   // A party without an augmenting path is not searched again until the matching grows.

@@ -7,6 +7,8 @@
  */
 import { sha256 } from "../../application/index.ts";
 import { stringifySorted } from "../../application/json.ts";
+import { contains, peek, rememberReads, setJson } from "../../application/libraryEntries.ts";
+import { library } from "../../application/storedInputs.ts";
 import {
   getAccount,
   findDemotion,
@@ -104,15 +106,24 @@ export function isBeforeExpiry(request: OpenRequest, moment: Moment | undefined,
  * before the request expired.
  */
 export function listRemainingParties(request: OpenRequest, state: View): NamedParty[] {
-  const isRemoved = (name: string) =>
-    !state.organisations.has(name) && isBeforeExpiry(request, findOrganisationRemoval(state, name), state);
-  const declines = Map.groupBy(request.declines, ({ organisation }) => organisation);
-  return request.parties.map((party) => ({
-    ...party,
-    organisations: party.organisations.filter(
-      (name) => declines.get(name)?.some((each) => isPartyMember(party, each)) !== true && !isRemoved(name),
-    ),
-  }));
+  const declines = request.declines.length > 0 && Map.groupBy(request.declines, ({ organisation }) => organisation);
+  const remaining: NamedParty[] = [];
+  for (let i = 0; i < request.parties.length; i++) {
+    const party = request.parties[i]!;
+    const organisations: string[] = [];
+    for (let j = 0; j < party.organisations.length; j++) {
+      const name = party.organisations[j]!;
+      if (declines && hasMember(party, declines.get(name) ?? [])) continue;
+      if (contains(state.organisations, name) || !isBeforeExpiry(request, findOrganisationRemoval(state, name), state))
+        organisations.push(name);
+    }
+    remaining.push(organisations.length < party.organisations.length ? { ...party, organisations } : party);
+  }
+  return remaining;
+}
+
+function hasMember(party: NamedParty, signers: readonly Signer[]): boolean {
+  return signers.some((signer) => isPartyMember(party, signer));
 }
 
 /**
@@ -131,14 +142,14 @@ export function computeStatus(request: OpenRequest, state: View, now: Moment): "
   if (isBeforeExpiry(request, change, state) || !canReachApprovalThreshold(request, state)) return "void";
   if (!isBeforeExpiry(request, now, state)) return "expired";
   const requester = request.approvals[0] as Signer;
-  return (hasInbox(state) || requester.loginService) && !revalidateApproval(requester, request.parties, state)
+  return (hasInbox(state) || requester.loginService) && !findValidRoles(requester, request.parties, state)
     ? "void"
     : "waiting";
 }
 
 /** Returns a request by its id, and fails the transaction unless the request is waiting. */
 export function requireWaitingRequest(id: string, state: View, now: Moment): OpenRequest {
-  const request = state.operationRequests.get(id) ?? failOperation("NO_REQUEST", "there is no such request");
+  const request = peek(state.operationRequests, id) ?? failOperation("NO_REQUEST", "there is no such request");
   const status = request.status === "waiting" ? computeStatus(request, state, now) : request.status;
   return status === "waiting"
     ? (request as OpenRequest)
@@ -146,24 +157,30 @@ export function requireWaitingRequest(id: string, state: View, now: Moment): Ope
 }
 
 /**
- * Returns an approval with the signer's remaining roles; undefined if the signer has lost its key, or a role that the
+ * Returns the remaining roles of an approval's signer; undefined if the signer has lost its key, or a role that the
  * request requires of it. The loss of other roles is ignored, because a single administrator can revoke those, and
  * could thus block their own removal.
  */
-function revalidateApproval(signer: Signer, parties: readonly NamedParty[], state: View): Signer | undefined {
+function findValidRoles(signer: Signer, parties: readonly NamedParty[], state: View): string[] | undefined {
   const roles = listRetainedRoles(state, signer);
-  if (roles === undefined) return undefined;
+  if (roles === undefined || roles.length === signer.roles.length) return roles;
   const named = parties.flatMap((party) => (isPartyMember(party, signer) ? (party.roles ?? []) : []));
-  return signer.roles.every((role) => roles.includes(role) || !named.includes(role)) ? { ...signer, roles } : undefined;
+  return signer.roles.every((role) => roles.includes(role) || !named.includes(role)) ? roles : undefined;
 }
 
 /**
  * Lists the approvals that are still valid: their signers belong to a remaining party, and retain their keys and roles.
  */
 export function listValidApprovals(request: OpenRequest, parties: readonly NamedParty[], state: View): Signer[] {
-  const [findLeft, findNamed] = [indexParties(parties), indexParties(request.parties)];
-  const ofParties = request.approvals.filter((signer) => findLeft(signer).length > 0);
-  return ofParties.flatMap((signer) => revalidateApproval(signer, findNamed(signer), state) ?? []);
+  const findLeft = indexParties(parties);
+  const findNamed = indexParties(request.parties);
+  const valid: Signer[] = [];
+  for (let i = 0; i < request.approvals.length; i++) {
+    const signer = request.approvals[i]!;
+    const roles = findLeft(signer).length > 0 && findValidRoles(signer, findNamed(signer), state);
+    if (roles) valid.push({ ...signer, roles });
+  }
+  return valid;
 }
 
 /** Whether a login would join another login of its organisation. One login service could have made both keys. */
@@ -177,28 +194,35 @@ export function isApprovalNeeded(
   parties: readonly NamedParty[],
   approvals: readonly Caller[],
 ): boolean {
-  if (approvals.some(({ name }) => name === caller.name) || isSecondLogin(caller, approvals)) return false;
+  for (let i = 0; i < approvals.length; i++) if (approvals[i]!.name === caller.name) return false;
+  if (isSecondLogin(caller, approvals)) return false;
   return countApprovals(parties, [...approvals, caller]) > countApprovals(parties, approvals);
 }
 
 export function endRequest(id: string, request: OpenRequest, status: Ending, state: State, block: Block): void {
   const { operation, requester, height, approvals } = request;
   const names = hasInbox(state) && listSignerNames(request);
-  state.operationRequests.set(id, { status, operation, requester, height, endHeight: block.height, ...names });
+  setJson(state.operationRequests, id, { status, operation, requester, height, endHeight: block.height, ...names });
   if (request.digest !== undefined && hasInbox(state)) {
     if (state.requestDigests.get(request.digest) === id) state.requestDigests.delete(request.digest);
     adjustQuotaCounts(request, -1, state);
   }
   const ran = status === "executed" && {
-    input: state.requestInputs.get(id)?.input,
-    approvedBy: approvals.map(({ name }) => name),
+    input: peek(state.requestInputs, id)?.input,
+    approvedBy: listNames(approvals),
   };
   state.requestInputs.delete(id);
   state.requestEnded({ request: id, status, operation, requester, height, ...ran, ...names });
 }
 
 export function listSignerNames({ approvals, declines }: OpenRequest): Record<"approvedBy" | "declinedBy", string[]> {
-  return { approvedBy: approvals.map(({ name }) => name), declinedBy: declines.map(({ name }) => name) };
+  return { approvedBy: listNames(approvals), declinedBy: listNames(declines) };
+}
+
+export function listNames(signers: readonly Caller[]): string[] {
+  const names: string[] = [];
+  for (let i = 0; i < signers.length; i++) names[i] = signers[i]!.name;
+  return names;
 }
 
 /**
@@ -217,8 +241,10 @@ export function registerRequest(id: string, request: OpenRequest, state: State):
 }
 
 function adjustQuotaCounts(request: OpenRequest, more: number, { requestCounts }: InboxState): void {
-  for (const { name } of listRequestQuotas(request)) {
-    const count = (requestCounts.get(name) ?? 0) + more;
+  const quotas = listRequestQuotas(request);
+  for (let i = 0; i < quotas.length; i++) {
+    const { name } = quotas[i]!;
+    const count = (peek(requestCounts, name) ?? 0) + more;
     if (count === 0) requestCounts.delete(name);
     else requestCounts.set(name, count);
   }
@@ -251,7 +277,7 @@ function endExpiredAndVoidRequests(requester: string, state: State, block: Block
   for (const [id, request] of [...state.operationRequests.by("requester", requester).entries()] as Entry[]) {
     const status = computeStatus(request, state, block);
     if (status !== "waiting") endRequest(id, request, status, state, block);
-    else if (revalidateApproval(request.approvals[0] as Signer, request.parties, state) !== undefined) waiting++;
+    else if (findValidRoles(request.approvals[0] as Signer, request.parties, state) !== undefined) waiting++;
     else endRequest(id, request, "void", state, block);
   }
   return waiting;
@@ -261,7 +287,9 @@ type Entry = [id: string, request: OpenRequest];
 
 export function requireRequestWithinLimits(request: OpenRequest, state: State, block: Block): void {
   const { requester, version, parties } = request;
-  if (parties.reduce((sum, { organisations, roles = [] }) => sum + organisations.length + roles.length, 0) > NAMES_MAX)
+  let names = 0;
+  for (let i = 0; i < parties.length; i++) names += parties[i]!.organisations.length + (parties[i]!.roles?.length ?? 0);
+  if (names > NAMES_MAX)
     failOperation(
       "TOO_MANY_ORGANISATIONS",
       `the parties of a request list at most ${NAMES_MAX} organisations and roles in all`,
@@ -284,18 +312,36 @@ export function requireRequestWithinLimits(request: OpenRequest, state: State, b
  * cost is bounded.
  */
 function enforceQuotas(request: OpenRequest, state: State & InboxState, block: Block): void {
-  const index = state.operationRequests.by("quota");
-  const endById = (id: string) => endIfExpiredOrVoid(id, state.operationRequests.get(id) as OpenRequest, state, block);
-  for (const [at, { name, most }] of listRequestQuotas(request).entries()) {
-    const listOldest = (limit: number) => [...index.keys({ prefix: [name], limit })];
-    for (const [, version, expiresAt, id] of at === 0 ? listOldest(SWEEP_BATCH_SIZE) : [])
-      if (version < block.version || expiresAt <= block.time) endById(id);
-    if ((state.requestCounts.get(name) ?? 0) >= most && !listOldest(REQUESTS_MAX).some(([, , , id]) => endById(id)))
+  const quotas = listRequestQuotas(request);
+  endOldestIfExpired(quotas[0]!.name, state, block);
+  for (let i = 0; i < quotas.length; i++) {
+    const { name, most } = quotas[i]!;
+    if ((peek(state.requestCounts, name) ?? 0) >= most && !endOneOfOldest(name, state, block))
       failOperation(
         "TOO_MANY_REQUESTS",
         `${most} requests ${name} wait; their requesters can end some with withdrawApproval`,
       );
   }
+}
+
+/** @param quota the name of the requester's own quota, all of whose requests are counted */
+function endOldestIfExpired(quota: string, state: State & InboxState, block: Block): void {
+  // Isolated code reads only expired rows. Trusted code keeps the reads for which old blocks were charged.
+  if (library.isIsolated && peek(state.requestCounts, quota) === undefined) return;
+  const before = library.isIsolated ? ([quota, block.version, block.time + 1] as const) : undefined;
+  const oldest = [...state.operationRequests.by("quota").keys({ prefix: [quota], before, limit: SWEEP_BATCH_SIZE })];
+  for (const [, version, expiresAt, id] of oldest)
+    if (version < block.version || expiresAt <= block.time) endById(id, state, block);
+}
+
+/** @returns whether one of a quota's oldest requests was expired or void */
+function endOneOfOldest(quota: string, state: State, block: Block): boolean {
+  const oldest = [...state.operationRequests.by("quota").keys({ prefix: [quota], limit: REQUESTS_MAX })];
+  return oldest.some(([, , , id]) => endById(id, state, block));
+}
+
+function endById(id: string, state: State, block: Block): boolean {
+  return endIfExpiredOrVoid(id, state.operationRequests.get(id) as OpenRequest, state, block);
 }
 
 /** Changes an account. Its requests become void if it loses a role that they require, or the key that signed them. */
@@ -393,8 +439,8 @@ export function toRequestView(
     input: state.requestInputs.get(id)?.input,
     expiresAt,
     parties,
-    approvedBy: approvals.map(({ name }) => name),
-    declinedBy: request.declines.map(({ name }) => name),
+    approvedBy: listNames(approvals),
+    declinedBy: listNames(request.declines),
     missing: request.needed - countApprovals(left, approvals),
     ...(blockedBy !== undefined && { blockedBy }),
   };
@@ -433,6 +479,7 @@ export function listPendingRequests(
   now: Moment,
   findObstacle?: FindObstacle,
 ): PendingPage {
+  rememberReads();
   requireKnownOrganisation(state, organisation);
   requireKnownOrganisation(state, loginsOf);
   const characters = hasInbox(state) ? INBOX_PAGE_CHARACTERS : PAGE_CHARACTERS;

@@ -1,4 +1,5 @@
 /** Manages organisations, accounts and keys. Names and keys are never reassigned, even after a removal. */
+import { contains, peek, unshare } from "../../application/libraryEntries.ts";
 import {
   type Account,
   ADMIN,
@@ -36,16 +37,17 @@ export interface Founding {
  * @param now is read only for the key of a login, which is not found without it
  */
 export function findSigner(state: View, key: string, now?: Clock): Signer | undefined {
-  const name = state.authorNames.get(key)?.name;
+  const name = peek(state.authorNames, key)?.name;
   if (name === undefined) return undefined;
-  const account = state.namedAccounts.get(name);
+  const account = peek(state.namedAccounts, name);
   if (account === undefined) return undefined;
-  if (!account.keys.includes(key))
+  if (account.keys[0] !== key && !account.keys.includes(key))
     return now && account.logins?.some((each) => each.key === key && now.time < each.expiresAt)
       ? findLoginSigner(state, name, account, key)
       : undefined;
-  const { organisation, roles, demotions = 0 } = account;
-  return state.organisations.has(organisation) ? { name, organisation, roles, key, demotions } : undefined;
+  const { organisation, demotions = 0 } = account;
+  if (!contains(state.organisations, organisation)) return undefined;
+  return { name, organisation, roles: unshare(account.roles), key, demotions };
 }
 
 /** Returns the signer of a login, expired or not; undefined if its account or its service has ended. */
@@ -61,7 +63,7 @@ export function findLoginSigner(state: View, name: string, account: Account, key
 /** Returns the holder's roles without those that its login service has lost; undefined if that service has ended. */
 export function findRolesInForce(state: View, holder: Account | Signer): readonly string[] | undefined {
   if (holder.loginService === undefined) return holder.roles;
-  const service = state.organisations.get(holder.organisation)?.loginService;
+  const service = peek(state.organisations, holder.organisation)?.loginService;
   if (service?.key !== holder.loginService) return undefined;
   return dropLostRoles(holder.roles, service, holder.serviceDemotions ?? 0);
 }
@@ -76,7 +78,8 @@ export function findDemotion(before: Account | LoginService, roles: readonly str
 }
 
 /** Drops the roles that were lost after this number of demotions, even if they were given back. */
-function dropLostRoles(roles: readonly string[], { lostRoles = {} }: Demotions, demotions: number): string[] {
+function dropLostRoles(roles: readonly string[], { lostRoles }: Demotions, demotions: number): string[] {
+  if (lostRoles === undefined) return roles.slice();
   const lost = new Map(Object.entries(lostRoles));
   return roles.filter((role) => (lost.get(role) ?? 0) <= demotions);
 }
@@ -120,9 +123,10 @@ export function listRetainedRoles(state: View, signer: Signer): string[] | undef
 }
 
 export function getAccount({ namedAccounts, organisations }: View, name: string): Account {
-  const account = namedAccounts.get(name) ?? failOperation("NO_ACCOUNT", `there is no account ${name}`);
+  const account = peek(namedAccounts, name) ?? failOperation("NO_ACCOUNT", `there is no account ${name}`);
   if (!account.active) failOperation("NO_ACCOUNT", `the account ${name} was removed`);
-  if (!organisations.has(account.organisation)) failOperation("NO_ACCOUNT", `the organisation of ${name} was removed`);
+  if (!contains(organisations, account.organisation))
+    failOperation("NO_ACCOUNT", `the organisation of ${name} was removed`);
   return account;
 }
 

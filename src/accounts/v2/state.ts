@@ -254,10 +254,23 @@ export function listRequestQuotas({ approvals, parties, requester, isAdministrat
     return [...quotas, { name: `of the administrators of ${own}`, most: 100 }];
   }
   if (digest) quotas.push({ name: `of ${requester}`, most: 10_000 });
-  const others = [...new Set(parties.flatMap(({ organisations }) => organisations))].filter((name) => name !== own);
-  if (others.length === 0) quotas.push({ name: `within ${own}`, most: digest ? 100_000 : 1_000 });
-  for (const other of others) quotas.push({ name: `of ${own} to ${other}`, most: digest ? 20_000 : 100 });
+  const names = listOrganisations(parties);
+  const count = quotas.length;
+  for (let i = 0; i < names.length; i++)
+    if (names[i] !== own) quotas.push({ name: `of ${own} to ${names[i]}`, most: digest ? 20_000 : 100 });
+  if (quotas.length === count) quotas.push({ name: `within ${own}`, most: digest ? 100_000 : 1_000 });
   return quotas;
+}
+
+/** Lists each organisation of some parties once. A single party repeats none. */
+function listOrganisations(parties: readonly NamedParty[]): readonly string[] {
+  if (parties.length === 1) return parties[0]!.organisations;
+  const names = new Set<string>();
+  for (let i = 0; i < parties.length; i++) {
+    const { organisations } = parties[i]!;
+    for (let j = 0; j < organisations.length; j++) names.add(organisations[j]!);
+  }
+  return [...names];
 }
 
 const createPendingOnlyIndex =
@@ -283,20 +296,24 @@ export const ACCOUNT_PARTS: AccountParts = {
     .index(
       "party",
       createPendingOnlyIndex(({ parties, expiresAt }) => {
-        const names = new Set([ANY_PARTY, ...parties.flatMap(({ organisations }) => organisations)]);
-        return new Set([...names].map((name) => [name, expiresAt] as const));
+        const names = listOrganisations(parties);
+        const rows = new Set<readonly [string, number]>().add([ANY_PARTY, expiresAt]);
+        for (let i = 0; i < names.length; i++) rows.add([names[i]!, expiresAt]);
+        return rows;
       }),
     )
     .index(
       "key",
-      createPendingOnlyIndex(({ keys }) => new Set(keys)),
+      createPendingOnlyIndex(({ keys }) => keys && new Set(keys)),
     )
     .index(
       "quota",
-      createPendingOnlyIndex(
-        (request) =>
-          new Set(listRequestQuotas(request).map(({ name }) => [name, request.version, request.expiresAt] as const)),
-      ),
+      createPendingOnlyIndex((request) => {
+        const quotas = listRequestQuotas(request);
+        const rows = new Set<readonly [string, number, number]>();
+        for (let i = 0; i < quotas.length; i++) rows.add([quotas[i]!.name, request.version, request.expiresAt]);
+        return rows;
+      }),
     ),
   requestInputs: collection<RequestInput>({ key: "id" }),
   organisationChanged: event(),

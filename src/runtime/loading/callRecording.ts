@@ -2,12 +2,17 @@
 import { toBinaryString } from "../../../base/bytes.ts";
 import type { StateAccess, StateView } from "../../../chain/execution/application.ts";
 
+/** The recorded results of one read, in order. */
+interface Results {
+  /** Each has the length that the log of writes had at its time. */
+  readonly all: { readonly answer: unknown; readonly written: number }[];
+  /** Index of the result that the replay has had last. */
+  at: number;
+}
+
 export class CallRecording {
-  /**
-   * Recorded read results, in order, keyed by the read's arguments. The last result is never removed, because the
-   * replay may repeat a read.
-   */
-  readonly #results = new Map<string, unknown[]>();
+  /** The results by the read's arguments. */
+  readonly #results = new Map<string, Results>();
   /** Whether a state access has thrown, for example because the budget was exceeded. */
   hasThrown = false;
   #recorded: string[] = [];
@@ -40,7 +45,8 @@ export class CallRecording {
 
   record<T>(question: readonly unknown[], ask: () => T): T {
     const [key, answer] = [JSON.stringify(question), this.#forwardCall(ask)];
-    if (this.#results.get(key)?.push(answer) === undefined) this.#results.set(key, [answer]);
+    const result = { answer, written: this.#recorded.length };
+    if (this.#results.get(key)?.all.push(result) === undefined) this.#results.set(key, { all: [result], at: -1 });
     return answer;
   }
 
@@ -51,10 +57,13 @@ export class CallRecording {
     return answer;
   }
 
+  /** The replay may repeat a read more often than the call, so it gets a later result only after the same writes. */
   replay<T>(question: readonly unknown[]): T {
-    const answers = this.#results.get(JSON.stringify(question));
-    if (answers === undefined) throw new Error("it reads other entries");
-    return (answers.length > 1 ? answers.shift() : answers[0]) as T;
+    const results = this.#results.get(JSON.stringify(question));
+    if (results === undefined) throw new Error("it reads other entries");
+    const next = results.all[results.at + 1];
+    if (next !== undefined && next.written <= this.#replayed.length) results.at++;
+    return results.all[Math.max(0, results.at)]?.answer as T;
   }
 
   /** Clears the recording. @returns whether the original run and the replay made the same writes */

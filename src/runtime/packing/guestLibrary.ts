@@ -172,6 +172,8 @@ async function bundleLibrary(parts: readonly LibraryModule[]): Promise<PackedMod
     if (parts.includes(EXAMINE_MODULE) && file === resolveLibraryFile("application/callSites"))
       return resolveLibraryFile("runtime/guest/definitionStacks");
     if (file === resolveLibraryFile("application/shortcuts")) return resolveLibraryFile("runtime/guest/shortcuts");
+    if (file === resolveLibraryFile("application/libraryEntries"))
+      return resolveLibraryFile("runtime/guest/libraryEntries");
     if (replaced.has(file)) return resolveLibraryFile("runtime/guest/standIns");
     const release = getPackageRelease(file)?.release ?? "";
     if (release.startsWith("tr46@")) return resolveLibraryFile("runtime/guest/builtIns/hostNames");
