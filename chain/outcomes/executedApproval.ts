@@ -1,10 +1,20 @@
+type Approval = Readonly<Record<string, unknown>>;
+
+/** Finds the approval that has executed a request. */
+export function findExecution(result: unknown, request: string): Approval | undefined {
+  return indexExecutions(result).get(request);
+}
+
 /**
- * Finds the approval that has executed a request in the result of one operation, of a list, or of `approveEach`. An approval
- * of version 1 of accounts has no status.
+ * Maps each request to the first approval that has executed it, in the result of one operation, of a list, or of
+ * `approveEach`. An approval of version 1 of accounts has no status.
  */
-export function findExecution(result: unknown, request: string): Readonly<Record<string, unknown>> | undefined {
-  const approvals = [result].flat(2).map((each) => Object(each) as Readonly<Record<string, unknown>>);
-  return approvals.find(
-    ({ request: id, missing, status = missing === 0 && "executed" }) => id === request && status === "executed",
-  );
+export function indexExecutions(result: unknown): ReadonlyMap<unknown, Approval> {
+  const executions = new Map<unknown, Approval>();
+  for (const each of [result].flat(2)) {
+    const approval = Object(each) as Approval;
+    const { request, missing, status = missing === 0 && "executed" } = approval;
+    if (status === "executed" && !executions.has(request)) executions.set(request, approval);
+  }
+  return executions;
 }

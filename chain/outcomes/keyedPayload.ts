@@ -3,7 +3,7 @@ import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { err, ok, type Result } from "../../base/result.ts";
 import type { ApplicationRefusal } from "../execution/application.ts";
 import { IDEMPOTENCY_KEY, isValidKey, KEY_RULE } from "./keyedCalls.ts";
-import { decodeJson, findNonJsonValueAt, type NamedValue, readOperations } from "./operationsJson.ts";
+import { findNonJsonValueAt, type NamedValue, parseJsonOrNothing, readOperations } from "./operationsJson.ts";
 
 const OPENING_BRACE = 0x7b;
 /** The key's element with the comma before it, at the end of a payload. */
@@ -26,11 +26,11 @@ export function readKeyedPayload(
   author: string | undefined,
 ): Result<KeyedPayload, ApplicationRefusal> | undefined {
   if (payload[0] === OPENING_BRACE) return undefined;
-  const json = decodeJson(payload);
+  const text = fromUtf8(payload) ?? "";
+  const json = parseJsonOrNothing(text);
   const elements = readOperations(json);
   const count = elements.ok ? elements.value.findIndex(({ name }) => name === IDEMPOTENCY_KEY) : -1;
   if (!elements.ok || count < 0) return undefined;
-  const text = fromUtf8(payload) as string;
   const [element] = KEY_ELEMENT.exec(text.slice(-KEY_ELEMENT_MAX_LENGTH)) ?? [];
   const key = elements.value[count]?.value;
   if (!isValidKey(key)) return err({ code: "INVALID_INPUT", message: `an idempotency key is ${KEY_RULE}` });

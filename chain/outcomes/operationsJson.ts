@@ -82,7 +82,10 @@ export function isPlainObject(value: object): boolean {
 
 /** Parses a payload or receipt; undefined if it is not JSON. */
 export function decodeJson(bytes: Uint8Array): unknown {
-  const text = fromUtf8(bytes);
+  return parseJsonOrNothing(fromUtf8(bytes));
+}
+
+export function parseJsonOrNothing(text: string | undefined): unknown {
   if (text === undefined) return undefined;
   try {
     return JSON.parse(text) as unknown;

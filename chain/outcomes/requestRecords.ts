@@ -6,9 +6,9 @@ import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { isHexId } from "../../base/jsonGuards.ts";
 import type { StateAccess } from "../execution/application.ts";
 import type { RecordPlace } from "./callRecords.ts";
-import { findExecution } from "./executedApproval.ts";
+import { indexExecutions } from "./executedApproval.ts";
 import { hashOperations } from "./operationsHash.ts";
-import { decodeJson, findNonJsonValueAt } from "./operationsJson.ts";
+import { findNonJsonValueAt, parseJsonOrNothing } from "./operationsJson.ts";
 import { type OutcomeRecord, readRecords, type RecordReader, writeRecord } from "./recordStore.ts";
 
 /** Levels of nesting that a receipt adds to the results and events in it. */
@@ -29,13 +29,14 @@ export function findRequestRecord(state: RecordReader, request: string): Outcome
 export function recordEndedRequests(state: StateAccess, receipt: Uint8Array, getPlace: () => RecordPlace): void {
   const text = fromUtf8(receipt);
   if (!text?.includes('"requestEnded"') && !text?.includes('"approvalGiven"')) return;
-  const json = decodeJson(receipt);
+  const json = parseJsonOrNothing(text);
   const { result, events } = toFields(json);
   if (!Array.isArray(events) || findNonJsonValueAt(json, -RECEIPT_LEVELS) !== undefined) return;
   const ends = new Map(events.map((event) => readEnd(toFields(event))).map((end) => [end["request"], end]));
+  const executions = indexExecutions(result);
   for (const { request, status, approvedBy, operation, input } of ends.values()) {
     if (!isHexId(request) || typeof status !== "string" || typeof operation !== "string") continue;
-    const approval = status === "executed" && { approvedBy, missing: 0, ...findExecution(result, request) };
+    const approval = status === "executed" && { approvedBy, missing: 0, ...executions.get(request) };
     const hash = hashOperations([{ name: operation, value: input }]);
     const place = getPlace();
     const record = { ...place, hash, receipt: utf8(JSON.stringify({ status, request, ...approval })) };

@@ -41,7 +41,7 @@ export const OUTCOMES: readonly MutationSpec[] = [
     tag: "O5",
     name: "the record of a request lacks its result",
     file: "chain/outcomes/requestRecords.ts",
-    find: ", ...findExecution(result, request)",
+    find: ", ...executions.get(request)",
     replace: "",
     tests: OF_ACCOUNTS,
   },
