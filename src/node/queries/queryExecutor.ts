@@ -29,6 +29,8 @@ import { type PinnedBlock, ReadInterrupted, type StatePin, StatePins } from "./s
 
 /** Number of steps after which a sandboxed call is aborted on the consensus thread and restarted in a worker thread. */
 const IN_LINE_STEPS = 10 * STEPS_PER_MS;
+/** The same for a query whose last run was long with another input, so that little work is lost if it is long again. */
+const SHORT_TRY_STEPS = STEPS_PER_MS;
 /** Maximum number of remembered long-running queries, and the maximum length of each serialized query. */
 const LONG_QUERIES_MAX = 1_000;
 const LONG_QUERY_LENGTH = 1_000;
@@ -51,6 +53,8 @@ export class QueryExecutor {
   readonly #chain;
   /** Queries whose last run exceeded IN_LINE_STEPS. They are sent directly to a worker thread. */
   readonly #longQueries = new Set<string>();
+  /** Names of the queries whose last run, with any input, exceeded IN_LINE_STEPS. */
+  readonly #longNames = new Set<string>();
   #isStopped = false;
 
   constructor({ dir, log, genesis }: StartOptions, host: QueryHost) {
@@ -120,7 +124,8 @@ export class QueryExecutor {
     const slot = this.#findCacheSlot(call, query, isolate, pin);
     if (slot?.json !== undefined) return this.#countQuery(call, { json: slot.json }, "reused");
     if (this.#longQueries.has(query)) return undefined;
-    const report = isolate.tryWithin(IN_LINE_STEPS, pin.getView(), (state, output) => ({
+    const steps = "name" in call && this.#longNames.has(call.name) ? SHORT_TRY_STEPS : IN_LINE_STEPS;
+    const report = isolate.tryWithin(steps, pin.getView(), (state, output) => ({
       outcome: this.#run(slot ? { ...call, listsReads: true } : call, pin.node, state),
       output,
     }));
@@ -141,7 +146,14 @@ export class QueryExecutor {
     if (this.#longQueries.size === LONG_QUERIES_MAX) this.#longQueries.clear();
     if (steps > IN_LINE_STEPS && query !== "" && query.length <= LONG_QUERY_LENGTH) this.#longQueries.add(query);
     else this.#longQueries.delete(query);
+    if ("name" in call) this.#noteLength(call.name, steps > IN_LINE_STEPS);
     return this.#finish(call, report, slot);
+  }
+
+  #noteLength(name: string, isLong: boolean): void {
+    if (this.#longNames.size === LONG_QUERIES_MAX) this.#longNames.clear();
+    if (isLong && name.length <= LONG_QUERY_LENGTH) this.#longNames.add(name);
+    else this.#longNames.delete(name);
   }
 
   /**

@@ -122,6 +122,19 @@ test("A query that was long is not tried in line again", async () => {
   expect(application.usedSteps!()).toBe(before);
 });
 
+test("After a long run, other inputs of that query get a short try in line, until one is not long", async () => {
+  const ask = async (loops: number) => {
+    const [steps, tasks] = [application.usedSteps!(), threads.length];
+    await post("query/count", { loops });
+    return { isShort: application.usedSteps!() - steps <= 80_000, isInLine: threads.length === tasks };
+  };
+  await ask(500_001);
+  expect(await ask(500_002)).toEqual({ isShort: true, isInLine: false });
+  expect(await ask(3)).toEqual({ isShort: true, isInLine: true });
+  expect(await ask(8_000)).toEqual({ isShort: true, isInLine: false });
+  expect(await ask(8_001)).toEqual({ isShort: false, isInLine: true });
+});
+
 test.each([{ loops: 2 }, { loops: 200_000 }])("The answer for %j is reused until its reads change", async (input) => {
   const countReused = async () =>
     Number(
