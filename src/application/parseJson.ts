@@ -53,8 +53,19 @@ export function parseJson(text: string): Result<unknown, string> {
   }
 }
 
-/** Scans JSON text for inexact numbers and excessive nesting, without parsing it. */
-export function findLossyJson(text: string, depthMax = DEPTH_MAX): string | undefined {
+/**
+ * Whether JSON text has at most `depthMax` levels, and only numbers of a few digits without an exponent. The node answers
+ * isolated code with this function, so its results belong to rules 9.
+ */
+export function isSimpleJson(text: string, depthMax: number): boolean {
+  return findLossyJson(text, depthMax, () => "") === undefined;
+}
+
+/**
+ * Scans JSON text for inexact numbers and excessive nesting, without parsing it.
+ * @param findLost judges the long numbers
+ */
+export function findLossyJson(text: string, depthMax = DEPTH_MAX, findLost = findInexactNumber): string | undefined {
   let depth = 0;
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at);
@@ -65,7 +76,7 @@ export function findLossyJson(text: string, depthMax = DEPTH_MAX): string | unde
     else if (isDigit(code)) {
       const end = findDigitsEnd(text, at);
       const isShort = end - at <= SAFE_DIGITS && (text.charCodeAt(end) | LOWER_CASE) !== EXPONENT;
-      const lost = isShort ? undefined : findInexactNumber(text, at);
+      const lost = isShort ? undefined : findLost(text, at);
       if (lost !== undefined) return `has the number ${lost}, which cannot be kept exactly: write it as text`;
       at = end - 1;
     }

@@ -24,7 +24,7 @@ import { DEPTH_MAX, encodePayload, findNonJsonValue, type NamedValue, readOperat
 import { NOT_JSON, parseJson } from "../parseJson.ts";
 import { AdmissionContextImpl, type Operation } from "../running/operations.ts";
 import { validate } from "../schema.ts";
-import { isSurelyKept } from "../shortcuts.ts";
+import { hasSurelyUniqueNames, isSurelyJsonPayload, isSurelyKept } from "../shortcuts.ts";
 import { dropUnknownFields, formatFieldNames } from "../unknownFields.ts";
 import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { VersionDefinition } from "./versionDefinition.ts";
@@ -157,9 +157,10 @@ function parseTransaction(
   if (!named.ok) return err({ code: "NOT_AN_OPERATION", message: named.error.message });
   // Only the nesting depth remains to be checked, and a short text cannot exceed it, as each level takes two
   // characters.
-  const lost = text.length > 2 * DEPTH_MAX ? findNonJsonValue(json) : undefined;
+  const lost = text.length > 2 * DEPTH_MAX && !isSurelyJsonPayload(payload) ? findNonJsonValue(json) : undefined;
   if (lost !== undefined) return err({ code: "NOT_AN_OPERATION", message: `the transaction's JSON${lost}` });
-  const repeated = text === JSON.stringify(json) ? undefined : findRepeatedName(text)?.message;
+  const isUnique = hasSurelyUniqueNames(payload) || text === JSON.stringify(json);
+  const repeated = isUnique ? undefined : findRepeatedName(text)?.message;
   const keyed = named.value.length > 1 && inForce.hasIdempotencyKeys ? splitKey(named.value) : undefined;
   if (keyed && !isValidKey(keyed.key))
     return err({ code: "INVALID_INPUT", message: `an idempotency key is ${KEY_RULE}` });

@@ -4,6 +4,7 @@
  */
 import { createHash, createHmac } from "node:crypto";
 import { fromBinaryString, fromHex, fromTrustedHex, fromUtf8 } from "../../../base/bytes.ts";
+import { parseJsonText, RepeatedName } from "../../../base/jsonText.ts";
 import { PRODUCERS_MAX } from "../../../chain/constants.ts";
 import type {
   CallTerms,
@@ -13,13 +14,16 @@ import type {
   StateAccess,
   StateView,
 } from "../../../chain/execution/application.ts";
+import { TEXT_TAG } from "../../../chain/state/keyParts.ts";
 import { HISTORY_ROOM_RULES, PIECE_RULES, SIGNATURE_RULES } from "../../../chain/versions.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { verifySignature } from "../../system/signatureCheck.ts";
 import { VALUE_MAX_BYTES, VERSION_KEY, writeSlabs } from "../../application/indexes.ts";
-import { findNonJsonValueAt } from "../../application/json.ts";
+import { DEPTH_MAX, findNonJsonValueAt } from "../../application/json.ts";
 import { isEncodedKey } from "../../application/key.ts";
-import { type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
+import { isSimpleJson } from "../../application/parseJson.ts";
+import { encodeRowPage, type Row } from "../../application/rowPages.ts";
+import { countJsonElements, ELEMENT_STEPS, type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
 import { MEMORY_BYTES } from "./wasmMetering.ts";
 import { createRuntimeFaultError, createNondeterminismError, createMemoryLimitError } from "./runtimeErrors.ts";
 
@@ -35,6 +39,12 @@ const SIGNATURE_CLAIM_PATTERN = /^([0-9a-f]{64})([0-9a-f]{64})([0-9a-f]{128})$/;
 const PROPOSAL_STEPS = 100_000;
 /** Steps for scheduling or cancelling a call, which reads and writes several entries. */
 const SCHEDULE_STEPS = 20_000;
+/** Size up to which the node decodes the rows of a range. Larger ones could fill the runtime's memory if parsed at once. */
+const PAGE_MAX_BYTES = 64 * 1024;
+/** Steps for decoding a key: for each byte, and for each of its texts unless the whole key is ASCII. */
+const KEY_STEPS = { byte: 10, text: 400 };
+/** The least number of elements, and the most bytes for each, with which a payload is worth a question to the node. */
+const EXAMINED_PAYLOAD = { elementsMin: 50, bytesPerElementMax: 100 };
 const KEY_MAX_BYTES = 4_096;
 /** Maximum bytes that a migration may write, because its writes stay in memory until its block is irreversible. */
 const WRITTEN_MAX_BYTES = 512 * 1024 * 1024;
@@ -77,6 +87,22 @@ export interface CallCapabilities {
   readonly query?: QueryContext;
   /** The current time for the check that admits a transaction to the mempool, in ms since the epoch. */
   readonly now?: number | undefined;
+  /** Whether the node decodes the rows of a range on request. */
+  readonly hasPages?: boolean;
+  /** The payload of a transaction or a check, if the node examines it on request. */
+  readonly examined?: ExaminedPayload | undefined;
+}
+
+interface ExaminedPayload {
+  readonly text: string;
+  readonly elements: number;
+}
+
+/** Returns undefined if the runtime needs few steps to examine a payload itself. This choice belongs to rules 9. */
+export function offerExamination(payload: Uint8Array, text: string): ExaminedPayload | undefined {
+  const { elementsMin, bytesPerElementMax } = EXAMINED_PAYLOAD;
+  const elements = countJsonElements(payload);
+  return elements >= elementsMin && payload.length <= bytesPerElementMax * elements ? { text, elements } : undefined;
 }
 
 /** Parses JSON from an application. It is nested at most 100 deep, and its numbers are finite. Throws Stopped. */
@@ -131,7 +157,7 @@ export function createHostFunctions(
         need("write", name).delete(requireStorableKey(first, hasPieces));
         return undefined;
       case "range":
-        return readStateRange(need("read", name), parseGuestJson(first), charge);
+        return readStateRange(need("read", name), parseGuestJson(first), charge, reach.hasPages);
       case "fact":
         if (first === "now" && reach.now !== undefined) return String(reach.now);
         if (first === "height" || first === "time" || first === "now") return String(need("query", name)[first]);
@@ -152,6 +178,14 @@ export function createHostFunctions(
         if (first === "signature" && (reach.rules ?? 0) >= SIGNATURE_RULES) {
           charge(SIGNATURE_STEPS);
           return String(verifyGuestSignature(second));
+        }
+        if (reach.examined && first === "isJson") {
+          charge(reach.examined.text.length);
+          return String(isSimpleJson(reach.examined.text, DEPTH_MAX));
+        }
+        if (reach.examined && !reach.write && first === "hasUniqueNames") {
+          charge(reach.examined.text.length + ELEMENT_STEPS * reach.examined.elements);
+          return String(hasUniqueNames(reach.examined.text));
         }
         if (reach.isDryRun && first === "dryRun") return "true";
         return stringifyProducers(need("producers", name));
@@ -191,6 +225,16 @@ function applyScheduleRequest(scheduler: Scheduler, key: string, call: string, h
   // The scheduler validates `kind` itself.
   const terms = { steps: steps ?? undefined, party: party ?? undefined, kind, repeats } as CallTerms;
   return JSON.stringify(scheduler.schedule(key, at, call.slice(end + 1), terms) ?? null);
+}
+
+function hasUniqueNames(text: string): boolean {
+  try {
+    parseJsonText(text);
+    return true;
+  } catch (error) {
+    if (error instanceof SyntaxError || error instanceof RepeatedName) return false;
+    throw error;
+  }
 }
 
 function verifyGuestSignature(claim: string): boolean {
@@ -234,11 +278,11 @@ function encodeGuestValue(text: string, isHistory: boolean): Uint8Array {
 
 /**
  * Reads a range of the state for the application.
- * @param asked `[start, end, limit, reverse]`
- * @returns JSON of a list in which keys and values alternate
+ * @param asked `[start, end, limit, reverse]`; to ask for a page, also the members of a `PageForm`
+ * @returns JSON of a page, or of a list in which keys and values alternate
  */
-function readStateRange(state: StateView, asked: unknown, charge: (steps: number) => void): string {
-  const [start, end, limit, reverse] = Array.isArray(asked) ? (asked as unknown[]) : [];
+function readStateRange(state: StateView, asked: unknown, charge: (steps: number) => void, hasPages = false): string {
+  const [start, end, limit, reverse, ...form] = Array.isArray(asked) ? (asked as unknown[]) : [];
   if (typeof limit !== "number" || !Number.isInteger(limit) || limit < 1 || limit > RANGE_MAX)
     throw createRuntimeFaultError(`a range has 1 to ${RANGE_MAX} entries`);
   const rows = state.range(
@@ -251,7 +295,32 @@ function readStateRange(state: StateView, asked: unknown, charge: (steps: number
   charge(HOST_CALL_STEPS * rows.length + bytes);
   // Check the size before decoding, because trusted code may have stored values beyond V8's maximum string length.
   if (bytes > MEMORY_BYTES) throw createMemoryLimitError();
-  return JSON.stringify(rows.flatMap(({ key, value }) => [key, fromUtf8(value) ?? ""]));
+  const page = hasPages && form.length > 0 && bytes <= PAGE_MAX_BYTES ? decodePage(rows, form, charge) : undefined;
+  return page ?? JSON.stringify(rows.flatMap(({ key, value }) => [key, fromUtf8(value) ?? ""]));
+}
+
+function decodePage(
+  rows: readonly Row[],
+  form: readonly unknown[],
+  charge: (steps: number) => void,
+): string | undefined {
+  const [keyOffset, hasValues, indexLength] = form;
+  if (!isLength(keyOffset) || typeof hasValues !== "boolean" || !isLength(indexLength))
+    throw createRuntimeFaultError("the form of a page is a length, a boolean and a length");
+  for (const { key, value } of rows) {
+    if (keyOffset > 0) charge(countKeySteps(key.slice(keyOffset)));
+    if (hasValues && indexLength === 0) charge(ELEMENT_STEPS * countJsonElements(value));
+  }
+  return encodeRowPage(rows, { keyOffset, hasValues, indexLength });
+}
+
+function countKeySteps(encoded: string): number {
+  const texts = /[\x80-\xff]/.test(encoded) ? encoded.split(TEXT_TAG).length - 1 : 0;
+  return KEY_STEPS.byte * encoded.length + KEY_STEPS.text * texts;
+}
+
+function isLength(value: unknown): value is number {
+  return Number.isInteger(value) && (value as number) >= 0;
 }
 
 /** Serializes a producer set with a fixed field order, because the steps for parsing it depend on the text. */

@@ -15,13 +15,13 @@ import {
 } from "../../../chain/execution/application.ts";
 import { CALL_STEPS_MAX, LOAD_STEPS_MAX, MIGRATION_STEPS_MAX } from "../../../chain/execution/isolationLimits.ts";
 import { NodeFault } from "../../../chain/nodeFault.ts";
-import { INHERITANCE_RULES } from "../../../chain/versions.ts";
+import { INHERITANCE_RULES, NAMED_RUNTIME_RULES } from "../../../chain/versions.ts";
 import { addDocumentIdHint } from "../../application/documents/documentIdHint.ts";
 import { writeSlabs } from "../../application/indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../../application/json.ts";
 import { findLossyJson } from "../../application/parseJson.ts";
 import { guardLegacyPackedFile } from "../../application/legacy/packedFiles.ts";
-import { createHostFunctions, type CallCapabilities } from "./hostFunctions.ts";
+import { createHostFunctions, type CallCapabilities, offerExamination } from "./hostFunctions.ts";
 import type { RuntimeCallCache, Meter } from "./runtimeCallCache.ts";
 import { loadProgram } from "./largeStackLoading.ts";
 import { initializeWithoutClock } from "./genesisClockCheck.ts";
@@ -37,6 +37,9 @@ import { FOUNDER_RESOURCES } from "./wasmMetering.ts";
  * warns of the fields.
  */
 const TRIM_STEPS_MAX = CALL_STEPS_MAX / 10;
+
+/** Place of the fact which tells the library that the node examines the payload on request. */
+const EXAMINATION_FACT = 9;
 
 export interface IsolationOptions {
   /** Receives the lines that the application writes to `console`. */
@@ -149,6 +152,11 @@ class IsolatedApplication implements IsolatedCallHandle {
     return { name, version, code, changesProducers, runtime, loadsDeeply, entry, modules };
   }
 
+  /** The node does work for the library only in files of format 4, because older ones must keep their steps. */
+  get #hasFormat4(): boolean {
+    return this.#isolated.runtime !== undefined;
+  }
+
   get tracesStops(): boolean {
     return this.#options.tracesStops === true;
   }
@@ -239,7 +247,8 @@ class IsolatedApplication implements IsolatedCallHandle {
       ask: (query, input, read, context) => {
         const given = JSON.stringify({ query, input });
         const facts = [context.version, context.rules];
-        const answer = parseGuestResponse("answered", this.#callGuest("ask", given, facts, { read, query: context }));
+        const reach = { read, query: context, hasPages: this.#hasFormat4 };
+        const answer = parseGuestResponse("answered", this.#callGuest("ask", given, facts, reach));
         return answer.ok ? ok(answer.value) : answer;
       },
       describe: (inForce = version) => this.#getDescription(inForce),
@@ -259,7 +268,8 @@ class IsolatedApplication implements IsolatedCallHandle {
     // `describe` always gets the full step limit: its result is cached, so must not depend on the budget of
     // `tryWithin`.
     const allowed = kind === "describe" ? steps : Math.max(0, Math.min(steps, this.#trialStepLimit - this.#usedSteps));
-    const texts = [kind, input, JSON.stringify(facts)] as const;
+    const allFacts = reach.examined ? Object.assign([...facts], { [EXAMINATION_FACT]: true }) : facts;
+    const texts = [kind, input, JSON.stringify(allFacts)] as const;
     const { callCache } = this.#options;
     try {
       return this.#runInMachine(machine, () =>
@@ -313,6 +323,7 @@ class IsolatedApplication implements IsolatedCallHandle {
       const replaced = findReplacedNumber(context.producers.code, this.#isolated.code);
       if (replaced !== undefined) facts[8] = replaced;
       const proposeProducers = this.#isolated.changesProducers ? context.proposeProducers.bind(context) : undefined;
+      const text = fromUtf8KeepingBom(payload) ?? "";
       const reach = {
         read: state,
         write: state,
@@ -325,8 +336,9 @@ class IsolatedApplication implements IsolatedCallHandle {
         piece: context.piece,
         savepoint: context.savepoint,
         isDryRun: context.isDryRun,
+        examined: this.#hasFormat4 && rules >= NAMED_RUNTIME_RULES ? offerExamination(payload, text) : undefined,
       };
-      const receipt = this.#callGuest("execute", fromUtf8KeepingBom(payload) ?? "", facts, reach, context.stepsMax);
+      const receipt = this.#callGuest("execute", text, facts, reach, context.stepsMax);
       requireSuccessReceipt(receipt);
       isDone = true;
       return writeSlabs.encodeUtf8(receipt);
@@ -343,7 +355,9 @@ class IsolatedApplication implements IsolatedCallHandle {
     steps?: number,
   ): Checked {
     return catchAsRefusal(() => {
-      const answer = this.#callGuest(kind, decodeSubmittedPayload(payload), facts, reach, steps);
+      const text = decodeSubmittedPayload(payload);
+      const examined = this.#hasFormat4 ? offerExamination(payload, text) : undefined;
+      const answer = this.#callGuest(kind, text, facts, { ...reach, examined }, steps);
       if (answer === PLAIN_SUCCESS) return ok(undefined);
       const checked = parseGuestResponse("checked", answer);
       return checked.ok ? ok(checked.value) : addDocumentIdHint(checked, payload);

@@ -57,7 +57,7 @@ const STACK_MAX = 40_000;
 export const HOST_CALL_STEPS = 500;
 const BYTE_STEPS = 2;
 /** Steps for each `,`, `[` or `{` in a text from the application: the host may parse it as JSON. */
-const ELEMENT_STEPS = 100;
+export const ELEMENT_STEPS = 100;
 /** Memory that a call may allocate before the runtime looks for unreachable cycles. */
 const GC_THRESHOLD_BYTES = 4 * 1024 * 1024;
 const EVALUATE_MODULE = 1;
@@ -465,7 +465,7 @@ export class Machine {
   }
 }
 
-function countJsonElements(memory: Uint8Array, from: Address, length: number): number {
+export function countJsonElements(memory: Uint8Array, from: Address = 0, length = memory.length): number {
   let count = 0;
   for (let at = from; at < from + length; at++)
     if (memory[at] === 0x2c || memory[at] === 0x5b || memory[at] === 0x7b) count++;
