@@ -22,7 +22,7 @@ export const FIRST_RUNTIME = {
 
 /** The runtime that every newly packed file names. */
 export const NEWEST_RUNTIME = {
-  hash: "b19c75102a06dde8d8c22771591555f8be95eec887db677e3f7984665d1b4dfe",
+  hash: "55ced82806ef7febc8f7b91f947f2bbb07a7656da0aaef003a8ff4c56ac0d19b",
   release: "3.12.0",
   rules: NAMED_RUNTIME_RULES,
 } as const satisfies Runtime;

@@ -1,6 +1,7 @@
 /**
- * Patches bugs in the QuickJS binaries that JavaScript cannot work around. The chain's rules pin the hash of each result,
- * so the patches of a released runtime never change. `wasm2wat` of WABT shows the functions and locals that they name.
+ * Patches bugs in the QuickJS binaries that JavaScript cannot work around. The chain's rules pin the hash of each
+ * result, so the patches of a released runtime never change. `wasm2wat` of WABT shows the functions and locals that
+ * they name.
  */
 import { FIRST_RUNTIME, NEWEST_RUNTIME, type Runtime } from "../../../chain/execution/runtimes.ts";
 import {
@@ -27,13 +28,17 @@ interface Patch {
 const IMPORTED_FUNCTIONS = 12;
 /** The tags of the two ways to store a text: in one piece, or as a *rope*, which is a tree of joined pieces. */
 const [FLAT_TAG, ROPE_TAG] = [-7, -6];
-const [EQUAL, OR, I64_SHIFT_RIGHT, I64_WRAP, I64_STORE] = [0x46, 0x72, 0x88, 0xa7, 0x37];
+/** Opcodes that only the patches need. */
+const [EQUAL, OR] = [0x46, 0x72];
+const I64 = { store: 0x37, countOnes: 0x7b, add: 0x7c, shiftRight: 0x88, wrap: 0xa7, extend: 0xad };
 const WORD_ALIGNMENT = 2;
 
 const get = (local: number): Code => [OP.localGet, local];
 const constant = (value: number): Code => [OP.i32Const, encodeSignedLeb(value)];
 const call = (index: number, ...given: Code[]): Code => [given, OP.call, encodeUnsignedLeb(index)];
-const load = (at: Code, offset: number): Code => [at, OP.firstLoad, WORD_ALIGNMENT, encodeUnsignedLeb(offset)];
+const offset = (at: Code, bytes: number): Code => [at, constant(bytes), OP.add];
+const load = (at: Code, bytes: number): Code => [at, OP.firstLoad, WORD_ALIGNMENT, encodeUnsignedLeb(bytes)];
+const takeHighWord = (value: Code): Code => [value, OP.i64Const, 32, I64.shiftRight, I64.wrap];
 const isText = (tag: Code): Code => [tag, constant(-FLAT_TAG), OP.add, constant(2), OP.less];
 /** The start of a function whose locals are all i32. */
 const declareLocals = (count: number): Code => [1, count, TYPE.i32];
@@ -77,7 +82,7 @@ const SPREAD_TEXT: Patch = {
   function: COPY_DATA_PROPERTIES,
   after: declareLocals(11),
   insert: [
-    [isText([get(2), OP.i64Const, 32, I64_SHIFT_RIGHT, I64_WRAP]), OP.if, TYPE.none],
+    [isText(takeHighWord(get(2))), OP.if, TYPE.none],
     [call(TO_OBJECT, get(0), get(2)), OP.localSet, 2],
     call(COPY_DATA_PROPERTIES, [0, 1, 2, 3, 4].map(get)),
     [call(FREE_VALUE, get(0), get(2)), OP.return, OP.end],
@@ -95,12 +100,12 @@ const FIELD = { compiledFunction: 96, scope: 124, enclosingStatement: 280 };
  */
 const SCOPE_AFTER_CONTINUE: Patch = {
   function: PARSE_STATEMENT,
-  after: [get(3), load([get(0), constant(FIELD.compiledFunction), OP.add], 0), OP.localTee, 4, load([], FIELD.scope)],
+  after: [get(3), load(offset(get(0), FIELD.compiledFunction), 0), OP.localTee, 4, load([], FIELD.scope)],
   insert: [OP.drop, get(10)],
 };
 
 const [PUSH_SCOPE, EMIT_LABEL, CLOSE_SCOPES] = [704, 714, 1107];
-/** Makes the compiler, in local 0, emit the instruction that detaches the variables of one scope from their closures. */
+/** Makes the compiler, in local 0, emit the instruction that detaches a scope's variables from their closures. */
 const leaveScope = (scope: Code): Code => call(CLOSE_SCOPES, get(0), scope, [scope, constant(1), OP.subtract]);
 
 /**
@@ -110,7 +115,7 @@ const leaveScope = (scope: Code): Code => call(CLOSE_SCOPES, get(0), scope, [sco
  */
 const SCOPE_AFTER_THROW: Patch = {
   function: PUSH_SCOPE,
-  after: [OP.i64Const, encodeSignedLeb(-1), I64_STORE, WORD_ALIGNMENT, 12],
+  after: [OP.i64Const, encodeSignedLeb(-1), I64.store, WORD_ALIGNMENT, 12],
   insert: [load(get(2), FIELD.enclosingStatement), OP.if, TYPE.none, leaveScope(get(4)), OP.end],
 };
 
@@ -119,6 +124,26 @@ const CATCH_AFTER_THROW: Patch = {
   function: PARSE_STATEMENT,
   after: [call(PUSH_SCOPE, get(0)), OP.drop, call(EMIT_LABEL, get(0), get(2))],
   insert: leaveScope(load(load(get(0), FIELD.compiledFunction), FIELD.scope)),
+};
+
+const MUL_POW_ROUND_TO_DOUBLE = 348;
+
+/**
+ * `js_dtoa` shortens a number while its rounded digits read back as the same number. Doubles lie twice as densely below
+ * a power of two, so `2 ** -24` gets a digit too many. For such a mantissa, in local 23, the patch reads the digits in
+ * local 21 back as the function does. It rounds them up if that gives a lower exponent than the one in local 18.
+ */
+const SHORTEST_DIGITS: Patch = {
+  function: 357,
+  after: [OP.end, get(12), OP.localSet, 5],
+  insert: [
+    [get(23), I64.countOnes, I64.wrap, constant(1), EQUAL, OP.if, TYPE.none],
+    // The digits become a number of one or two words, behind its length.
+    [get(7), get(21), I64.store, WORD_ALIGNMENT, 12],
+    [get(7), constant(2), constant(1), takeHighWord(get(21)), OP.select, OP.firstStore, WORD_ALIGNMENT, 8],
+    call(MUL_POW_ROUND_TO_DOUBLE, offset(get(7), 444), offset(get(7), 8), [15, 13, 10, 5].map(get), OP.subtract),
+    [OP.drop, load(get(7), 444), get(18), OP.lessSigned, I64.extend, get(21), I64.add, OP.localSet, 21, OP.end],
+  ],
 };
 
 /**
@@ -151,6 +176,7 @@ const PATCHES: Readonly<Record<string, readonly Patch[]>> = {
     SCOPE_AFTER_CONTINUE,
     SCOPE_AFTER_THROW,
     CATCH_AFTER_THROW,
+    SHORTEST_DIGITS,
     HANGUL_VOWEL,
     HASH_KEY,
   ],

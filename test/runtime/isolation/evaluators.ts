@@ -16,8 +16,16 @@ const joined = (text, at) => text.slice(0, at) + text.slice(at);
 const sliced = (text) => ["7", text, "7"].join("").slice(1, -1);
 const widened = (text) => ["€", text].join("").slice(1);
 const named = (text) => Object.keys(JSON.parse("{" + JSON.stringify(text) + ":0}"))[0];
-const appended = (text, size) => { let all = ""; for (let at = 0; at < text.length; at += size) all += text.slice(at, at + size); return all; };
-const prepended = (text, size) => { let all = ""; for (let at = text.length; at > 0; at -= size) all = text.slice(Math.max(0, at - size), at) + all; return all; };
+const appended = (text, size) => {
+  let all = "";
+  for (let at = 0; at < text.length; at += size) all += text.slice(at, at + size);
+  return all;
+};
+const prepended = (text, size) => {
+  let all = "";
+  for (let at = text.length; at > 0; at -= size) all = text.slice(Math.max(0, at - size), at) + all;
+  return all;
+};
 const after = (value, change) => [change(value), value];
 const count = (keys) => { const sums = {}; for (const key of keys) sums[key] = (sums[key] ?? 0) + 1; return sums; };
 const trace = (run) => {
@@ -32,7 +40,8 @@ const show = (value) => {
   if (typeof value === "function") return "function";
   if (Object(value) !== value) return Object.is(value, -0) ? "-0" : String(value);
   const members = Array.isArray(value) || !(Symbol.iterator in value) ? Object.entries(value) : [...value].entries();
-  return Object.prototype.toString.call(value) + (value.length ?? "") + "{" + Array.from(members, ([key, each]) => key + ":" + show(each)) + "}";
+  const shown = Array.from(members, ([key, each]) => key + ":" + show(each));
+  return Object.prototype.toString.call(value) + (value.length ?? "") + "{" + shown + "}";
 };
 const evaluate = (program) => { try { return show(eval(program)); } catch (error) { return "throws " + error.name; } };
 `;

@@ -1,4 +1,4 @@
-/** Wrong results of QuickJS. The newest runtime has none of them, and the first one keeps them for its stored blocks. */
+/** Wrong results of QuickJS. The newest runtime has none, and the first one keeps them for its stored blocks. */
 import { beforeAll, expect, it } from "vitest";
 import { FIRST_RUNTIME, NEWEST_RUNTIME } from "../../../chain/execution/runtimes.ts";
 import { applyPatches } from "../../../src/runtime/isolation/quickJsPatches.ts";
@@ -21,7 +21,8 @@ it.for<[rule: string, program: string, right: string, first: string]>([
   ["A joined text is not == to another text", 'whole == joined(whole.replace("W", "w"), 5)', "false", "false"],
   [
     "An object has one property for a name",
-    `const readName = (json) => Object.keys(JSON.parse(json))[0]; count([readName('{"rent":1}') + "Eur", "rentEur"]).rentEur`,
+    `const readName = (json) => Object.keys(JSON.parse(json))[0];
+    count([readName('{"rent":1}') + "Eur", "rentEur"]).rentEur`,
     "2",
     "1",
   ],
@@ -41,13 +42,15 @@ it.for<[rule: string, program: string, right: string, first: string]>([
   ],
   [
     "Closures keep the variables of a round that throws",
-    "trace(function* (seen) { for (const i of [0, 1, 2]) try { const own = i; seen.push(() => own); throw i; } catch {} })",
+    `trace(function* (seen) { for (const i of [0, 1, 2])
+      try { const own = i; seen.push(() => own); throw i; } catch {} })`,
     '"0 1 2"',
     '"2 2 2"',
   ],
   [
     "Closures keep an error that is thrown on",
-    "trace(function* (seen) { for (const i of [0, 1, 2]) try { try { throw i; } catch (error) { seen.push(() => error); throw error; } } catch {} })",
+    `trace(function* (seen) { for (const i of [0, 1, 2])
+      try { try { throw i; } catch (error) { seen.push(() => error); throw error; } } catch {} })`,
     '"0 1 2"',
     '"2 2 2"',
   ],
@@ -57,17 +60,31 @@ it.for<[rule: string, program: string, right: string, first: string]>([
     '"%uAC00%u11A7%20%uAC01"',
     '"%uAC00%20%uAC01"',
   ],
+  [
+    "A power of two has its shortest digits",
+    "String(1 / 16_777_216)",
+    '"5.960464477539063e-8"',
+    '"5.9604644775390625e-8"',
+  ],
   ["An invalid argument makes a date invalid", "const date = new Date(0); date.setHours(NaN); +date", "NaN", "0"],
   ["A destructured rest parameter adds no length", "((first, ...[second]) => 0).length", "1", "2"],
   [
     "An iterator does not read the values that it drops",
-    "let reads = 0; ({ __proto__: Iterator.prototype, next: () => ({ get value() { return ++reads; } }) }).drop(2).next().value",
+    `let reads = 0;
+    ({ __proto__: Iterator.prototype, next: () => ({ get value() { return ++reads; } }) }).drop(2).next().value`,
     "1",
     "3",
   ],
 ])("%s", ([, program, right, first]) => {
   const [node, newest, old] = [evaluateInNode, inNewest, inFirst].map((evaluate) => evaluate(TEXTS + program));
   expect({ node, newest, old }).toEqual({ node: right, newest: right, old: first });
+});
+
+it("Every power of two and its neighbours have the digits that Node.js gives them", () => {
+  for (const factor of ["1", "(1 + 2 ** -52)", "(1 - 2 ** -53)"]) {
+    const program = `const all = []; for (let x = 5e-324; x < Infinity; x *= 2) all.push(x * ${factor}); all.join()`;
+    expect(inNewest(program)).toBe(evaluateInNode(program));
+  }
 });
 
 it("A date as SQL writes it keeps its offset west of Greenwich", () => {

@@ -14,7 +14,7 @@ const ZERO_MONTH_OR_DAY =
 
 /**
  * Matches a time after a space that a zone follows directly, as SQL writes it: `2026-01-05 10:00:00-05`. The runtime
- * needs a space before that zone, or it takes the minus sign for a separator and the offset for a part of the date.
+ * needs a space before that zone, or it takes the minus sign for a separator and the offset for a year or a time.
  */
 const TIME_BEFORE_ZONE = / \d\d?:\d\d(?::\d\d(?:\.\d+)?)?(?=[-+z])/i;
 
