@@ -147,9 +147,27 @@ describe("Pages", () => {
 describe("Payloads", () => {
   const FILLER = '{"a":1},'.repeat(30);
   const oddity = fc.constantFrom(
-    ...["1e999", "-1e999", "1e3", "9".repeat(400), "0.30000000000000004", "-0", '"1e999 ]]]"', String.raw`"\\"`],
-    ...['{"a":1,"a":2}', String.raw`{"a":1,"\u0061":2}`, '{"__proto__":{},"b":{"b":1}}', String.raw`"\ud800\""`],
-    ...[nest(21), nest(97), nest(98), nest(99), nest(100), " [ 1 , 2 ] ", "{", "]", '"'],
+    "1e999",
+    "-1e999",
+    "1e3",
+    "9".repeat(400),
+    "0.30000000000000004",
+    "-0",
+    '"1e999 ]]]"',
+    String.raw`"\\"`,
+    '{"a":1,"a":2}',
+    String.raw`{"a":1,"\u0061":2}`,
+    '{"__proto__":{},"b":{"b":1}}',
+    String.raw`"\ud800\""`,
+    nest(21),
+    nest(97),
+    nest(98),
+    nest(99),
+    nest(100),
+    " [ 1 , 2 ] ",
+    "{",
+    "]",
+    '"',
   );
   const payload = fc
     .tuple(
@@ -165,7 +183,9 @@ describe("Payloads", () => {
       return [checks, outcomeOf(application, bytes, state), state.entries];
     };
     await fc.assert(
-      fc.property(payload, (bytes) => void expect(run(fast, bytes)).toEqual(run(general, bytes))),
+      fc.property(payload, (bytes) => {
+        expect(run(fast, bytes)).toEqual(run(general, bytes));
+      }),
       { numRuns: 400 },
     );
   });
