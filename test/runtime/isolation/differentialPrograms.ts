@@ -13,7 +13,7 @@ const listOf = (item: fc.Arbitrary<string>, maxLength: number, separator = ""): 
   fc.array(item, { maxLength, size: "max" }).map((items) => items.join(separator));
 
 const word = listOf(
-  fc.constantFrom(...'aabbAB01 ,.-_$&"\\\n\t\0äÄßÿµ€İıΣςǅ\u0301\u2028\ufeff🧀𐐀', "\ud83e", "\udc00"),
+  fc.constantFrom(...Array.from('aabbAB01 ,.-_$&"\\\n\t\0äÄßÿµ€İıΣςǅ\u0301\u2028\ufeff🧀𐐀'), "\ud83e", "\udc00"),
   6,
 );
 /** The runtime changes its way of storing a text above 512, 1,024 and 8,192 characters. */
@@ -41,7 +41,7 @@ const bigInt = fc.oneof(
     .tuple(fc.constantFrom(1n, -1n), fc.constantFrom(31n, 32n, 53n, 63n, 64n, 96n, 127n, 1_024n), fc.bigInt(-2n, 2n))
     .map(([sign, bits, offset]) => sign * 2n ** bits + offset),
 );
-const digits = listOf(fc.constantFrom(..."00123456789"), 25);
+const digits = listOf(fc.constantFrom(...Array.from("00123456789")), 25);
 const numeral = fc
   .oneof(
     fc.tuple(
@@ -51,7 +51,9 @@ const numeral = fc
       digits,
       fc.constantFrom("", "e5", "E-320", "e+308"),
     ),
-    fc.array(fc.constantFrom(..."0019.eE+-_ \n\u00a0\ufeff\0nfx", "0x", "0b", "0o", "Infinity"), { maxLength: 5 }),
+    fc.array(fc.constantFrom(...Array.from("0019.eE+-_ \n\u00a0\ufeff\0nfx"), "0x", "0b", "0o", "Infinity"), {
+      maxLength: 5,
+    }),
   )
   .map((parts) => quote(parts.join("")));
 const jsonText = fc
@@ -177,7 +179,7 @@ const LEAVES: Readonly<Record<string, fc.Arbitrary<string>>> = {
   source: oneOf(String.raw`"a" ; "b" ; "." ; "^" ; "$" ; "\\b" ; "\\B"`),
   flags: oneOf('"" ; "g" ; "gi" ; "gu" ; "giu" ; "gv" ; "gms" ; "gy" ; "dg"'),
   // V8 departs from the standard by finding empty matches within a surrogate pair.
-  subject: listOf(fc.constantFrom(..."aaaaabbbAB0 _\näÄßẞſKσΣς€"), 8).map(quote),
+  subject: listOf(fc.constantFrom(...Array.from("aaaaabbbAB0 _\näÄßẞſKσΣς€")), 8).map(quote),
   statement:
     oneOf(`seen.push(() => [i, k]); ; seen.push(() => [i, k]); ; seen.push(() => k++); ; seen.push(i++); ; k += i; ;
     yield k; ;
