@@ -1,6 +1,13 @@
 /** Type guards for untrusted JSON. */
 
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** Lets any value be destructured. A field that it lacks is undefined. */
+export function toFields(value: unknown): Fields {
+  return Object(value) as Fields;
+}
+
+export function isObject(value: unknown): value is Fields {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 

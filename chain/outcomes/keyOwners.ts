@@ -1,4 +1,5 @@
 /** Finds the owner of an idempotency key in the two collections that every version of accounts has [O2]. */
+import { type Fields, toFields } from "../../base/jsonGuards.ts";
 import { encodeTextPart } from "../state/keyParts.ts";
 import { isValidKey } from "./keyedCalls.ts";
 import { decodeJson } from "./operationsJson.ts";
@@ -17,10 +18,6 @@ export function listOwners(state: RecordReader, author: string, time: number): r
   // A replaced key may repeat the calls of its former account, but must not take further keys from it.
   return isInForce ? [name as string, author] : [author, name as string];
 }
-
-type Fields = Readonly<Record<string, unknown>>;
-
-const toFields = (value: unknown): Fields => Object(value) as Fields;
 
 function readEntry(state: RecordReader, collection: string, key: string): unknown {
   const value = state.get(`${collection}\0${encodeTextPart(key)}`);

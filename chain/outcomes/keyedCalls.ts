@@ -65,10 +65,15 @@ export function toCanonicalText(operations: readonly NamedValue[]): string {
   return stringifySorted(operations.map(({ name, value }) => [name, value]));
 }
 
-/** Says why a call may not run after the use of its key. The message begins with the failure's code. */
-export function describeUsedKey({ id, height, hash }: KeyUse, ownHash: string): string {
+/** Says why a call may not run after the use of its key. Receipts contain these texts, so they must never change. */
+export function toUsedKeyFailure({ id, height, hash }: KeyUse, ownHash: string): [code: string, message: string] {
   const first = `transaction ${id} at height ${height}`;
   return hash === ownHash
-    ? `${REPEATED_CALL}: already done by ${first}`
-    : `${CONFLICTING_CALL}: ${first} has used this idempotency key with another input`;
+    ? [REPEATED_CALL, `already done by ${first}`]
+    : [CONFLICTING_CALL, `${first} has used this idempotency key with another input`];
+}
+
+/** Returns that failure as one message, which begins with its code. */
+export function describeUsedKey(use: KeyUse, ownHash: string): string {
+  return toUsedKeyFailure(use, ownHash).join(": ");
 }

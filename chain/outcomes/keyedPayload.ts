@@ -1,6 +1,7 @@
 /** Separates an idempotency key from the payload that the application gets [O1]. */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { err, ok, type Result } from "../../base/result.ts";
+import { decodeTransaction } from "../block/transaction.ts";
 import type { ApplicationRefusal } from "../execution/application.ts";
 import { IDEMPOTENCY_KEY, isValidKey, KEY_RULE } from "./keyedCalls.ts";
 import { findNonJsonValueAt, type NamedValue, parseJsonOrNothing, readOperations } from "./operationsJson.ts";
@@ -18,6 +19,12 @@ export interface KeyedPayload {
   /** The payload without the key, in its own spelling. A single operation is not in a list. */
   readonly payload: Uint8Array;
   readonly operations: readonly NamedValue[];
+}
+
+/** Reads the key of an encoded transaction; undefined if it has none, or cannot be decoded. */
+export function readKeyedTransaction(bytes: Uint8Array): ReturnType<typeof readKeyedPayload> {
+  const decoded = decodeTransaction(bytes);
+  return decoded.ok ? readKeyedPayload(decoded.value.payload, decoded.value.author) : undefined;
 }
 
 /** Returns undefined if a transaction has no key, and a refusal if its key cannot protect it. */

@@ -3,7 +3,7 @@
  * the chain records that under the request's id. It knows the requests by the fixed events of accounts.
  */
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
-import { isHexId } from "../../base/jsonGuards.ts";
+import { type Fields, isHexId, toFields } from "../../base/jsonGuards.ts";
 import type { StateAccess } from "../execution/application.ts";
 import type { RecordPlace } from "./callRecords.ts";
 import { indexExecutions } from "./executedApproval.ts";
@@ -13,10 +13,6 @@ import { type OutcomeRecord, readRecords, type RecordReader, writeRecord } from 
 
 /** Levels of nesting that a receipt adds to the results and events in it. */
 const RECEIPT_LEVELS = 8;
-
-type Fields = Readonly<Record<string, unknown>>;
-
-const toFields = (value: unknown): Fields => Object(value) as Fields;
 
 /**
  * Finds the record of a request's end. Its `receipt` is JSON with the `status`, and with the other fields of the approval

@@ -6,7 +6,7 @@
  * PREFIX WEEK OWNER KEY: the {@link KeyUse}
  */
 import type { ExecutionContext, StateAccess, StateView } from "../../../chain/execution/application.ts";
-import { USED_KEYS_PREFIX, WEEK_MS } from "../../../chain/legacy/libraryKeys.ts";
+import { toWeek, USED_KEYS_PREFIX, WEEK_MS } from "../../../chain/legacy/libraryKeys.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import { Piece, type PieceCall, trySchedulePiece } from "../jobs/pieces.ts";
 import { encodePayload } from "../json.ts";
@@ -15,13 +15,12 @@ import { failTransaction } from "../running/operations.ts";
 import { sha256 } from "../saltedHash.ts";
 import { parseValue } from "../shortcuts.ts";
 import {
-  CONFLICTING_CALL,
   isValidKey,
   KEY_RULE,
   type KeyedCall,
   type KeyUse,
-  REPEATED_CALL,
   toCanonicalText,
+  toUsedKeyFailure,
 } from "../../../chain/outcomes/keyedCalls.ts";
 
 /** Name of the scheduled call that removes lapsed keys. */
@@ -59,7 +58,7 @@ export function useKey(
   const week = toWeek(context.time);
   const hash = sha256(toCanonicalText(operations));
   const earlier = readUse(access, week, account, author, key);
-  if (earlier !== undefined) failWithEarlierUse(earlier, hash);
+  if (earlier !== undefined) failTransaction(...toUsedKeyFailure(earlier, hash));
   // A public key that was replaced must not take idempotency keys from its former account.
   const owner = account !== undefined && accounts?.isInForce(state as never, author, context) ? account : author;
   const use: KeyUse = { id: context.transactionId?.() ?? "", height: context.height, hash };
@@ -73,10 +72,6 @@ export function findUse(input: unknown, view: StateView, time: number, { account
   if (!isValidKey(author) || !isValidKey(key))
     return failTransaction("INVALID_INPUT", `it takes author, a public key, and key, ${KEY_RULE}`);
   return readUse(view, toWeek(time), accounts?.findName(state as never, author), author, key) ?? null;
-}
-
-export function toWeek(time: number): number {
-  return Math.floor(time / WEEK_MS);
 }
 
 /** Looks under the signer too, who may have used the key before it joined its account, or after it left. */
@@ -97,12 +92,6 @@ function readUse(
 
 export function toWeekKey(week: number): string {
   return USED_KEYS_PREFIX + encodeKeyParts([week]);
-}
-
-function failWithEarlierUse({ id, height, hash }: KeyUse, ownHash: string): never {
-  const first = `transaction ${id} at height ${height}`;
-  if (hash === ownHash) return failTransaction(REPEATED_CALL, `already done by ${first}`);
-  return failTransaction(CONFLICTING_CALL, `${first} has used this idempotency key with another input`);
 }
 
 function toRemovalCall(week: number): PieceCall {

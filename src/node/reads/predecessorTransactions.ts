@@ -18,7 +18,7 @@ import { BoundedMap } from "../../../base/boundedMap.ts";
 import { concatBytes, toHex, utf8 } from "../../../base/bytes.ts";
 import { type Decoded, hash, message, repeated, uint } from "../../../base/codec.ts";
 import type { TransactionPlace } from "../../../consensus/mempool/context.ts";
-import { readKeyedPayload } from "../../../chain/outcomes/keyedPayload.ts";
+import { readKeyedTransaction } from "../../../chain/outcomes/keyedPayload.ts";
 import { FIRST_STATE_FILE } from "../../directory/genesisStateFile.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { readAt, StoredSnapshot } from "../../storage/storedSnapshot.ts";
@@ -350,7 +350,7 @@ export class PredecessorChains {
     const same = this.find(id);
     const contentId = same === undefined ? computeContentId(bytes) : undefined;
     const copied = contentId && this.#transactions?.find(contentId);
-    if (copied === undefined || hasKey(bytes)) return same;
+    if (copied === undefined || readKeyedTransaction(bytes) !== undefined) return same;
     this.#copies.set(toHex(id), copied);
     return copied;
   }
@@ -359,13 +359,8 @@ export class PredecessorChains {
   mayRunAgain(bytes: Uint8Array): boolean {
     const decoded = decodeTransaction(bytes);
     if (!decoded.ok || decoded.value.expiresAt > this.#uncertainThrough) return false;
-    return !isProducerChange(decoded.value.payload) && !hasKey(bytes);
+    return !isProducerChange(decoded.value.payload) && readKeyedTransaction(bytes) === undefined;
   }
-}
-
-function hasKey(bytes: Uint8Array): boolean {
-  const decoded = decodeTransaction(bytes);
-  return decoded.ok && readKeyedPayload(decoded.value.payload, decoded.value.author) !== undefined;
 }
 
 type ReadBytes = (position: number, length: number) => Buffer;

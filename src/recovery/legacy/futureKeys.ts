@@ -5,8 +5,8 @@
 import { compareBytes, concatBytes, fromBinaryString } from "../../../base/bytes.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { SnapshotEntry } from "../../../chain/snapshot.ts";
-import { USED_KEYS_PREFIX, WEEK_MS } from "../../../chain/legacy/libraryKeys.ts";
-import { toWeek, toWeekKey } from "../../application/legacy/usedKeys.ts";
+import { toWeek, USED_KEYS_PREFIX, WEEK_MS } from "../../../chain/legacy/libraryKeys.ts";
+import { toWeekKey } from "../../application/legacy/usedKeys.ts";
 
 const USED_KEYS_END = `${USED_KEYS_PREFIX}\xff`;
 /** Number of keys that are read together. */
