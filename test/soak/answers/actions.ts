@@ -112,7 +112,7 @@ async function decide({ chain }: Scene, words: string[], isInForce: (node: NodeP
 
 async function changeCode(scene: Scene, code: Code): Promise<ActionFacts> {
   const { chain } = scene;
-  const file = await packOrders(chain.checkout, code);
+  const file = await packOrders(chain.checkout, code, chain.rules);
   const before = await chain.awaitReady().then(() => fetchCodeHash(chain.producers[0]).catch(() => undefined));
   if (before === undefined) return changeCode(scene, code);
   chain.codes = [chain.codes[0], code];

@@ -121,7 +121,7 @@ export class Chain extends NetworkProcesses {
     const state = JSON.stringify({ organisations: { north: { title: "North", admins } } });
     // `cairn join` finds the code beside the genesis.
     if (application !== "kv")
-      copyFileSync(await packOrders(this.checkout, this.codes[0]), join(this.dir, "application.cairn"));
+      copyFileSync(await packOrders(this.checkout, this.codes[0], rules), join(this.dir, "application.cairn"));
     await this.run(
       "found",
       ...this.producers.map(({ node }) => `${node.name}.member.json`),

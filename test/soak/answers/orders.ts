@@ -1,6 +1,10 @@
 /** The application of the checker, in the variants between which the operators change. */
-import { mkdirSync } from "node:fs";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { FIRST_RUNTIME } from "../../../chain/execution/runtimes.ts";
+import { getRulesNeeded, readPacked } from "../../../src/runtime/loading/packedFile.ts";
+import { unwrapOrFail } from "../../../src/system/failure.ts";
+import { moveToRuntime } from "../../runtime/isolation/guests.ts";
 import { writeProject } from "../../../tools/bench/project.ts";
 import { runProgram } from "../../../tools/network/processes.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -65,11 +69,15 @@ export default ${version === 1 ? "define()" : "define().upgradeFrom(define(), { 
 
 const packedFiles = new Map<string, Promise<string>>();
 
-/** Packs a variant with a checkout, once for all runs. Returns the file. */
-export function packOrders(checkout: string, code: Code): Promise<string> {
+/** Packs a variant with a checkout, once for all runs. Returns a file that a chain with these rules can name. */
+export async function packOrders(checkout: string, code: Code, rules: number): Promise<string> {
   const name = `${checkout} ${code.variant} ${code.version}`;
-  if (!packedFiles.has(name)) packedFiles.set(name, pack(checkout, code));
-  return packedFiles.get(name)!;
+  const file = await packedFiles.getOrInsertComputed(name, () => pack(checkout, code));
+  const packed = unwrapOrFail(readPacked(file));
+  if (getRulesNeeded(packed) <= rules) return file;
+  const earlier = `${file}.first-runtime.cairn`;
+  if (!existsSync(earlier)) writeFileSync(earlier, moveToRuntime(packed, FIRST_RUNTIME).bytes);
+  return earlier;
 }
 
 async function pack(checkout: string, code: Code): Promise<string> {
