@@ -22,14 +22,14 @@ function makePackage() {
   return {
     root,
     cache,
-    edit(path: string): void {
+    edit: (path: string): void => {
       mkdirSync(dirname(join(root, path)), { recursive: true });
       // npm gives all files the same time.
       writeFileSync(join(root, path), "2");
       utimesSync(join(root, path), 1, 1);
     },
     /** Returns the number of the pack that a new project gets. */
-    provide(meanwhile = (): void => undefined): number {
+    provide: (meanwhile = (): void => undefined): number => {
       const dir = scratchDirectory();
       const pack = () => (writeFileSync(join(dir, "a.tgz"), String(++packs)), meanwhile(), ok("a.tgz"));
       expect(provideTarball(root, dir, cache, pack)).toEqual(ok("a.tgz"));
