@@ -10,12 +10,12 @@ import { runTrial, type UpgradeReport } from "../../node/trial/runTrial.ts";
 import { TrialState } from "../../node/trial/trialState.ts";
 import type { StoredChain } from "../../recovery/chainCopy.ts";
 import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
-import { loadPackedApplication } from "../../runtime/loading/loadApplication.ts";
+import { loadPackedApplication, reusePackedSource } from "../../runtime/loading/loadApplication.ts";
 import { getRulesNeeded, isPackedFile, type Packed, readPacked } from "../../runtime/loading/packedFile.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { openProgressLine } from "../backup/progressLine.ts";
 import type { Flags } from "../code/commands.ts";
-import { packChecked } from "../code/pack.ts";
+import { findEntryFile, packChecked } from "../code/pack.ts";
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
 import { describeConcern } from "../producers/concernMessages.ts";
@@ -24,7 +24,10 @@ import { withCopySource } from "./copySource.ts";
 
 export async function codeTryCommand(given: string | undefined, flags: Flags["tryCode"]): Promise<ExitStatus> {
   const isPacked = given !== undefined && isPackedFile(given);
-  const packed = isPacked ? unwrapOrFail(readPacked(given), "invalid") : (await packChecked(given, true)).packed;
+  const made = isPacked ? undefined : await packChecked(given, true);
+  const packed = made?.packed ?? unwrapOrFail(readPacked(given as string), "invalid");
+  // On a chain of `cairn dev`, the same source file is also the code in force.
+  using _reused = made && reusePackedSource(findEntryFile(given), made);
   if (!packed.isIsolated)
     throw new Failure("invalid", `${given} is trusted code, which this command does not run; name its source file`);
   const { state, ...report } = await withCopySource(flags.from, (chain) => tryOnChain(packed, chain, flags.all));

@@ -8,6 +8,7 @@ import { getErrorMessage } from "../../system/systemError.ts";
 import { RuntimeCallCache } from "../isolation/runtimeCallCache.ts";
 import { loadIsolatedApplication } from "../isolation/isolatedApplication.ts";
 import { createConsolePrinter } from "../isolation/consolePrinter.ts";
+import type { PackedApplication } from "../packing/bundle.ts";
 import { followUpgrade } from "../packing/frozenVersions.ts";
 import { explainPackFailure, type PackResponse } from "../packing/packIsolated.ts";
 import { removeRecordedFiles, recordFileHashes } from "../packing/sourceFiles.ts";
@@ -41,6 +42,13 @@ export function replaceIsolatedSource(source: PackedSource): void {
   isolatedSources.clear();
   removeRecordedFiles(() => true);
   recordFileHashes(source.hashes);
+}
+
+/** Makes {@link loadApplication} use a source that is already packed, until the result is disposed of. */
+export function reusePackedSource(file: string, made: PackedApplication): Disposable {
+  const before = packedSource;
+  packedSource = { file, result: ok({ ...made, exported: "default" }), hashes: new Map() };
+  return { [Symbol.dispose]: () => void (packedSource = before) };
 }
 
 /**

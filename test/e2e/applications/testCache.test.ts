@@ -1,4 +1,5 @@
 /** Tests of an application reuse its packed form, and never one that is out of date. */
+import childProcess from "node:child_process";
 import {
   chmodSync,
   globSync,
@@ -12,15 +13,18 @@ import {
   utimesSync,
   writeFileSync,
 } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import { dirname, join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { writeSourceTrustMode } from "../../../src/directory/findApplication.ts";
 import { MemoryImageCache } from "../../../src/runtime/isolation/memoryImageCache.ts";
 import { areInputsUnchanged, recordInputs, withRecordedInputs } from "../../../src/runtime/packing/packInputs.ts";
 import type * as Packing from "../../../src/runtime/packing/packIsolated.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
-import { importBuilt } from "../../fixtures/builtPackage.ts";
+import { importBuilt, runBuilt } from "../../fixtures/builtPackage.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
 import { type Files, write } from "../../runtime/sandbox/written.ts";
+import { start } from "./builtNode.ts";
 
 const { packForTest } = await importBuilt<typeof Packing>("runtime/packing/packIsolated");
 const { VERSION } = await importBuilt<{ VERSION: string }>("node/release");
@@ -244,4 +248,16 @@ test("Test files that run together fill the user's cache, and a later one starts
   await expect(run({ NODE_DISABLE_COMPILE_CACHE: "1" }, withoutProcesses)).rejects.toThrow("ERR_ACCESS_DENIED");
   project.write("value.ts", exporting("second"));
   expect(await run()).toBe("second\n");
+});
+
+test("cairn code try packs once if the chain runs the same source file", async () => {
+  const { root } = new Project({ "main.ts": importing() });
+  await runBuilt(["init", "node", "--application", "./main.ts", "--trusted"], root);
+  await (await start(join(root, "node"))).stop();
+  writeSourceTrustMode(join(root, "node"), "isolated");
+  const spawned = vi.spyOn(childProcess, "spawnSync");
+  onTestFinished(() => (spawned.mockRestore(), syncBuiltinESMExports()));
+  syncBuiltinESMExports();
+  expect(await runBuilt(["code", "try", "main.ts", "--from", "node"], root)).toContain("passes its trial");
+  expect(spawned.mock.calls.filter(([, words]) => String(words).includes("packProcess"))).toHaveLength(1);
 });
