@@ -7,6 +7,7 @@ import { ok, type Result } from "../../../base/result.ts";
 import type { MemoryImageCache } from "../../runtime/isolation/memoryImageCache.ts";
 import { fingerprintFile } from "../../runtime/packing/packCache.ts";
 import { writeExclusive } from "../../system/atomicFile.ts";
+// oxlint-disable-next-line no-restricted-imports -- A tarball is no text.
 import { readBytes, readPackageJson } from "../../system/textFile.ts";
 
 interface CachedTarball {

@@ -22,7 +22,7 @@ import { areInputsUnchanged, recordInputs, withRecordedInputs } from "../../../s
 import type * as Packing from "../../../src/runtime/packing/packIsolated.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { importBuilt, runBuilt } from "../../fixtures/builtPackage.ts";
-import { scratchDirectory } from "../../fixtures/resources.ts";
+import { reserveAddress, scratchDirectory } from "../../fixtures/resources.ts";
 import { type Files, write } from "../../runtime/sandbox/written.ts";
 import { start } from "./builtNode.ts";
 
@@ -253,7 +253,8 @@ test("Test files that run together fill the user's cache, and a later one starts
 test("cairn code try packs once if the chain runs the same source file", async () => {
   const { root } = new Project({ "main.ts": importing() });
   await runBuilt(["init", "node", "--application", "./main.ts", "--trusted"], root);
-  await (await start(join(root, "node"))).stop();
+  const environment = { CAIRN_HTTP_LISTEN: await reserveAddress(), CAIRN_P2P_LISTEN: await reserveAddress() };
+  await (await start(join(root, "node"), environment)).stop();
   writeSourceTrustMode(join(root, "node"), "isolated");
   const spawned = vi.spyOn(childProcess, "spawnSync");
   onTestFinished(() => (spawned.mockRestore(), syncBuiltinESMExports()));
