@@ -4,11 +4,9 @@
  * answer depend on pages.
  */
 import { fromUtf8 } from "../../base/bytes.ts";
-import type { StateView } from "../../chain/execution/application.ts";
 import { findNonJsonValueAt, parseJsonOrNothing } from "../../chain/outcomes/operationsJson.ts";
 import { decodeValidKey } from "./key.ts";
-
-export type Row = ReturnType<StateView["range"]>[number];
+import type { Row } from "./shortcuts.ts";
 
 /** The parts of its rows that a listing needs. */
 export interface PageForm {
@@ -19,23 +17,13 @@ export interface PageForm {
   readonly indexLength: number;
 }
 
-export interface RowPage {
-  /**
-   * For each row its key, its value, both as a pair, or 0. An index has the result of {@link findIndexedKey} in place of
-   * the value, because a query reads an entry only when it gets there.
-   */
-  readonly items: readonly unknown[];
-  /** State key of the last row. */
-  readonly lastKey: string;
-}
-
 /** Returns the encoded primary key of the entry to which a row of an index refers. */
 export function findIndexedKey({ key, value }: Row, indexLength: number): string {
   return key.slice(indexLength + Number(fromUtf8(value)));
 }
 
 /**
- * Makes the JSON of a {@link RowPage}. Packed files of format 4 rely on its results, which therefore belong to rules 9.
+ * Makes the JSON of a `RowPage`. Packed files of format 4 rely on its results, which therefore belong to rules 9.
  * @returns undefined if a row has a key or a value that no collection writes; the runtime then decodes the rows itself
  */
 export function encodeRowPage(rows: readonly Row[], form: PageForm): string | undefined {

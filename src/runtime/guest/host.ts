@@ -2,7 +2,7 @@
  * The host functions that the node exposes to code in the runtime (`../isolation/hostFunctions.ts`). This folder is
  * packed with each isolated application. It runs only in the runtime, where state values are JSON text.
  */
-import type { Row, RowPage } from "../../application/rowPages.ts";
+import type { Row, RowPage } from "../../application/shortcuts.ts";
 
 interface Host {
   readonly get: (key: string) => string | undefined;

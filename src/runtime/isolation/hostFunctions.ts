@@ -22,7 +22,8 @@ import { VALUE_MAX_BYTES, VERSION_KEY, writeSlabs } from "../../application/inde
 import { DEPTH_MAX, findNonJsonValueAt } from "../../application/json.ts";
 import { isEncodedKey } from "../../application/key.ts";
 import { isSimpleJson } from "../../application/parseJson.ts";
-import { encodeRowPage, type Row } from "../../application/rowPages.ts";
+import { encodeRowPage } from "../../application/rowPages.ts";
+import type { Row } from "../../application/shortcuts.ts";
 import { countJsonElements, ELEMENT_STEPS, type Host, HOST_CALL_STEPS, type HostFunction } from "./machine.ts";
 import { MEMORY_BYTES } from "./wasmMetering.ts";
 import { createRuntimeFaultError, createNondeterminismError, createMemoryLimitError } from "./runtimeErrors.ts";
