@@ -73,8 +73,7 @@ export function buildProposal(
     changesBefore: now.changes,
     producers,
     ...newer,
-    ...buildCodeFields(now, wanted),
-    ...(newer.rulesVersion !== undefined && { rulesVersion: newer.rulesVersion }),
+    ...buildCodeFields(now, wanted, newer.rulesVersion ?? rules),
     ...(isOtherEngine && { engine: ENGINE_NAMES.indexOf(engine) }),
     ...buildPrivateChainField(now, wanted),
     ...(wanted.force === true && hasNewcomers && rules >= NEWCOMER_RULES && { force: true }),
@@ -139,11 +138,15 @@ export function requireNonEmptyProposal(proposal: ProducerProposal, now: Produce
   throw new Failure("refused", "the proposal would change nothing; cairn producers shows what is in force");
 }
 
-/** Builds the proposal fields that activate the code passed with `--application`. Throws a Failure. */
+/**
+ * Builds the proposal fields that activate the code passed with `--application`. Throws a Failure.
+ * @param proposedRules the rules under which the code would run
+ */
 function buildCodeFields(
   now: Producers,
   wanted: RequestedChanges,
-): Pick<ProducerProposal, "code" | "applicationVersion" | "rulesVersion"> {
+  proposedRules: number,
+): Pick<ProducerProposal, "code" | "applicationVersion"> {
   if (wanted.application === undefined) return {};
   const packed = readPackedFile(wanted.application);
   const { code, version, isIsolated } = packed;
@@ -157,11 +160,15 @@ function buildCodeFields(
       `the chain has version ${rules} of the rules, and names code from version ${TERMS_RULES} on`,
       "When all nodes run this release, upgrade the chain first: cairn producers propose DIR --upgrade",
     );
+  // A vote on the rules cannot be undone, and stops nodes of earlier releases, so a file never brings it along.
+  if (proposedRules < getRulesNeeded(packed))
+    refuse(
+      `it needs version ${getRulesNeeded(packed)} of the rules, and the chain has version ${rules}`,
+      "When all nodes run this release, add --upgrade. Until then, pack the code with the oldest release that a node runs",
+    );
   if (code === terms.code) refuse("this code is in force already");
   if (version < application) refuse(`it has version ${version}, and version ${application} is in force`);
-  const needed = getRulesNeeded(packed);
-  const fields = { code, ...(rules < needed && { rulesVersion: needed }) };
-  if (version > Math.max(application, skippedVersion)) return { ...fields, applicationVersion: version };
+  if (version > Math.max(application, skippedVersion)) return { code, applicationVersion: version };
   if (skippedVersion > application)
     refuse(`the chain has skipped version ${skippedVersion}`, describeUpgradeRetry(skippedVersion, application));
   if (terms.code !== undefined && !isIsolated && wanted.force !== true)
@@ -169,7 +176,7 @@ function buildCodeFields(
       `it is different code with the same version ${version}, so new nodes would need both files`,
       `Run cairn freeze before you make the change, or override with --force\n${UNTRIED_HINT}`,
     );
-  return fields;
+  return { code };
 }
 
 export function describeSkippedVersion(version: number): string {

@@ -77,10 +77,10 @@ test("The registry of release 0.3.0 keeps its accounts, keys and names in an upg
   expect(await query('certificate {"id":"north/1"}')).toMatchObject(stored);
   const accounts = await query("listAccounts");
 
-  await expect(cairn("producers propose north --application forgetful.cairn")).rejects.toThrow(
+  await expect(cairn("producers propose north --application forgetful.cairn --upgrade")).rejects.toThrow(
     "have guards of cairn-ledger/accounts/v1: suspend",
   );
-  await cairn("producers propose north south west --application complete.cairn");
+  await cairn("producers propose north south west --application complete.cairn --upgrade");
   await expect(call(`approve {"request":"${early.waiting[0].request}"} --key ann`)).rejects.toThrow("NO_REQUEST");
   expect(await query("listAccounts")).toEqual(accounts);
   const { request } = (await call(revoke)).receipt.result;

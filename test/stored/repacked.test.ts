@@ -11,7 +11,9 @@ import { linkPackage } from "./makeApplication.ts";
 
 await awaitPorts(AGREEMENTS_PORT);
 
-const FINDS_JOINED_TEXT = `.query("finds", any, (text) => new Set([JSON.parse(JSON.stringify("a" + text))]).has("a" + text))`;
+const ADDED_SOURCE = `
+  .query("finds", any, (text) => new Set([JSON.parse(JSON.stringify("a" + text))]).has("a" + text))
+  .operation("plan", any, allow(), (_, __, { time, schedule }) => schedule("later", time + 1e10, "lapse", { id: "wall" }))`;
 
 test("A chain of release 0.8.0 adopts a repacked file with rules 9, runs its waiting work, and verifies on both runtimes", async () => {
   const dir = scratchDirectory();
@@ -19,7 +21,7 @@ test("A chain of release 0.8.0 adopts a repacked file with rules 9, runs its wai
   linkPackage(dir, join(import.meta.dirname, "../.."));
   const cairn = (line: string) => runBuilt(line.split(" "), dir, COMMAND_VARIABLES);
   const read = (file: string) => readFileSync(join(dir, file), "utf8");
-  writeFileSync(join(dir, "orders.js"), read("orders.js").replace(/;\n$/, `${FINDS_JOINED_TEXT};\n`));
+  writeFileSync(join(dir, "orders.js"), read("orders.js").replace(/;\n$/, `${ADDED_SOURCE};\n`));
   await cairn("pack ./orders.js --out repacked.cairn");
 
   const runtime = { from: "3.7.1", to: "3.12.0" };
@@ -35,7 +37,9 @@ test("A chain of release 0.8.0 adopts a repacked file with rules 9, runs its wai
   try {
     await Promise.all(nodes.map((node) => node.start()));
     await Promise.all(nodes.map((node) => node.awaitHeight(JSON.parse(read("scheduled.json")).height)));
-    const proposed = await cairn("producers propose north --key officer.key --yes --application repacked.cairn");
+    const propose = "producers propose north --key officer.key --yes --application";
+    await expect(cairn(`${propose} repacked.cairn`)).rejects.toThrow(/needs version 9 of the rules.*add --upgrade/s);
+    const proposed = await cairn(`${propose} repacked.cairn --upgrade`);
     const id = /cairn producers approve (\w+)/.exec(proposed)?.[1];
     const approved = await cairn(`producers approve ${id} south --yes`);
     for (const shown of [proposed, approved]) {
@@ -52,6 +56,9 @@ test("A chain of release 0.8.0 adopts a repacked file with rules 9, runs its wai
       ["roof", "lapsed"],
       ["wall", "open"],
     ]);
+
+    await cairn("call plan {} --key south-a");
+    await expect(cairn(`${propose} orders.cairn`)).rejects.toThrow("pack its sources again with this release");
   } finally {
     await Promise.all(nodes.map((node) => node.stop("SIGKILL")));
   }

@@ -1,4 +1,5 @@
 /** Messages for the results of a proposal's safety checks. */
+import { FIRST_RUNTIME } from "../../../chain/execution/runtimes.ts";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
 import { ENGINE_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import type { Concern } from "../../governance/safetyConcern.ts";
@@ -84,7 +85,9 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       };
     case "CODE_NEEDS_RULES": {
       const why = `the code needs version ${concern.needed} of the rules, and the proposal has version ${concern.rules}`;
-      return { refusal: `${why}\nPropose the file again: cairn producers propose DIR --application FILE` };
+      return {
+        refusal: `${why}\nWhen all nodes run this release, propose it again: cairn producers propose DIR --application FILE --upgrade`,
+      };
     }
     case "CODE_NOT_AT_NODE":
       return {
@@ -135,11 +138,12 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
     }
     case "WAITING_WORK_AFFECTED": {
       const faults = describeAffectedWork(describeCodeUnderTrial(proposal), concern.trials);
-      const remedy =
-        "Keep their operations and jobs, and let the schemas give the same values as before: make a new field optional " +
-        "without a default, and keep an old shape in a union. Otherwise wait until this work has run,";
+      const remedy = concern.trials.some(({ trial }) => trial?.runtime?.to === FIRST_RUNTIME.release)
+        ? "A file of release 0.8.0 or earlier cannot run the work that a newer file has stored, so pack its sources again with this release"
+        : "Keep their operations and jobs, and let the schemas give the same values as before: make a new field optional " +
+          "without a default, and keep an old shape in a union";
       return {
-        ...buildUnsafeChangeMessages(faults, remedy),
+        ...buildUnsafeChangeMessages(faults, `${remedy}. Otherwise wait until this work has run,`),
         refusedJson: { status: "trial failed", trials: concern.trials },
       };
     }

@@ -166,9 +166,11 @@ export function decodePackedFile(bytes: Uint8Array): Result<Packed, string> {
 
 /** Parses the header line of a packed file; undefined if its format or runtime is unknown. Throws if it is malformed. */
 function parsePackedHeader(head: string): PackedHeader | undefined {
-  const [, format] = Object.entries<Format>(FORMATS).find(([number]) => head.startsWith(`${number} `)) ?? [];
+  const [, number, json = ""] = /^([1-9]\d*) (.*)$/s.exec(head) ?? [];
+  if (number === undefined) throw new SyntaxError("the first line has no format");
+  const format = (FORMATS as Readonly<Record<string, Format>>)[number];
   if (format === undefined) return undefined;
-  const header = { ...format.schema.parse(JSON.parse(head.slice(head.indexOf(" ")))), ...format.implied };
+  const header = { ...format.schema.parse(JSON.parse(json)), ...format.implied };
   return header.runtime === undefined || RUNTIMES.some(({ hash }) => hash === header.runtime) ? header : undefined;
 }
 

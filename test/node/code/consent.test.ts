@@ -240,7 +240,7 @@ test("a packed file imports nothing that it does not contain, and is what its fi
 
 test.for([
   ["\n", "\r\n", "line endings"],
-  ["packed 1", "packed 4", "later release"],
+  ["packed 1", "packed 5", "later release"],
   ['file "toy.js"', 'file "../toy.js"', "damaged"],
   ["export", '//// cairn file "toy.js" {}\nexport', "two files"],
   ["export", " ".repeat(4 * 1024 * 1024), "at most"],

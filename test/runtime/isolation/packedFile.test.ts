@@ -30,6 +30,8 @@ it.each([
   ["5", { runtime: newest }, "a later release has packed it"],
   ["40", { runtime: newest }, "a later release has packed it"],
   ["4", { runtime: "ab".repeat(32) }, "a later release has packed it"],
+  ["x", {}, "damaged"],
+  ["", {}, "damaged"],
   ["4", {}, "damaged"],
   ["4", { runtime: newest.toUpperCase() }, "damaged"],
   ["2", { runtime: newest }, "damaged"],
