@@ -17,7 +17,8 @@ export function listCallSites(called: (...given: never[]) => unknown, limit: num
     Error.captureStackTrace(trace, called);
     return trace.stack.flatMap((site) => {
       const file = site.getFileName();
-      return file ? { file, line: site.getLineNumber() ?? 0 } : [];
+      // A frame that only awaits, such as a test file that imports the module, has made no call.
+      return file && !site.isAsync() ? { file, line: site.getLineNumber() ?? 0 } : [];
     });
   } finally {
     Error.prepareStackTrace = prepareStackTrace;

@@ -6,12 +6,16 @@ import { isVersioned } from "../history/declarations.ts";
 import type { FormChangesByCollection } from "../history/versionConversion.ts";
 import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VersionedCollection } from "../history/versionedCollection.ts";
+import type { Kept } from "../indexes.ts";
 import type { DefinedJob } from "../jobs/definition.ts";
 import { type JobScope, StoredJob } from "../jobs/storedJob.ts";
 import type { NamedValue } from "../json.ts";
 import { getIndexDefinitions, type Parts } from "../parts.ts";
 
 type State = Readonly<Record<string, unknown>>;
+
+/** Replaces the index functions of a collection. */
+export type ReplaceIndexes = (collection: string, kept: Kept) => Kept;
 
 interface Declarations {
   readonly parts: Parts;
@@ -49,14 +53,16 @@ export class StateFactory {
   }
 
   /** Returns the state as queries see it. */
-  getView(access: StateView): State {
+  getView(access: StateView, replaceIndexes?: ReplaceIndexes): State {
     if (this.#viewed?.access === access) return this.#viewed.view;
     if (this.#migrating?.access === access) return this.#migrating.view;
     const view: Record<string, unknown> = {};
     for (const [name, part] of Object.entries(this.#declarations.parts)) {
       const { kind } = part;
-      if (kind === "collection") view[name] = this.#createCollection(name, access, true);
-      else if (kind === "job") view[name] = new StoredJob(name, part as DefinedJob, access);
+      if (kind === "collection") {
+        const kept = getIndexDefinitions(this.#declarations.parts, name);
+        view[name] = this.#createCollection(name, access, replaceIndexes?.(name, kept) ?? kept);
+      } else if (kind === "job") view[name] = new StoredJob(name, part as DefinedJob, access);
     }
     return view;
   }
@@ -78,9 +84,10 @@ export class StateFactory {
     const state: Record<string, unknown> = {};
     for (const [name, part] of Object.entries(this.#declarations.parts)) {
       const { kind } = part;
-      if (kind === "collection")
-        state[name] = this.#createCollection(name, access, !unindexed.includes(name), rules, findRecorder(name));
-      else if (kind === "job") state[name] = new StoredJob(name, part as DefinedJob, access, () => this.scope);
+      if (kind === "collection") {
+        const kept = unindexed.includes(name) ? undefined : getIndexDefinitions(this.#declarations.parts, name);
+        state[name] = this.#createCollection(name, access, kept, rules, findRecorder(name));
+      } else if (kind === "job") state[name] = new StoredJob(name, part as DefinedJob, access, () => this.scope);
       else state[name] = (data: unknown = null) => void this.events.push({ name, value: data });
     }
     return state;
@@ -89,12 +96,11 @@ export class StateFactory {
   #createCollection(
     name: string,
     access: StateView,
-    isIndexed: boolean,
+    kept: Kept | undefined,
     rules?: number,
     recorder?: HistoryRecorder,
   ): object {
     const { parts, forms } = this.#declarations;
-    const kept = isIndexed ? getIndexDefinitions(parts, name) : undefined;
     return isVersioned(parts[name])
       ? new VersionedCollection(name, access, kept, rules, recorder, forms && (forms.get(name) ?? []))
       : new StoredCollection(name, access, kept, rules);

@@ -4,7 +4,7 @@ import { join, parse, sep } from "node:path";
 import { z } from "zod";
 import { readLossyText } from "../../system/textFile.ts";
 import { normalizeText } from "../loading/packedFile.ts";
-import { recordInputs } from "./packInputs.ts";
+import { recordInput } from "./packInputs.ts";
 import { findProjectFolder, isInProject } from "./sourceFiles.ts";
 
 export const FROZEN_FOLDER = "frozen";
@@ -30,7 +30,7 @@ export interface FrozenVersion {
 /** Lists the frozen versions of the project to which a file belongs, oldest first. */
 export function listFrozenVersions(file: string): FrozenVersion[] {
   const root = join(findProjectFolder(file), FROZEN_FOLDER, sep);
-  recordInputs(() => [root]);
+  recordInput(root);
   const versions = (existsSync(root) ? readdirSync(root) : [])
     .filter((name) => /^[1-9]\d*$/.test(name))
     .map((name) => ({
@@ -55,7 +55,7 @@ export function leadsToUnfrozenFile(importer: string, imported: string): boolean
 }
 
 function readManifest(file: string): Manifest | undefined {
-  recordInputs(() => [file]);
+  recordInput(file);
   try {
     return manifestSchema.parse(JSON.parse(normalizeText(readLossyText(file))));
   } catch {

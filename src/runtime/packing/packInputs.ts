@@ -1,98 +1,65 @@
 /**
  * Records everything on disk that a packed application depends on, so that a later process can tell whether packing
- * again would give the same result. That includes the places where an import has found no file.
+ * again would give the same result: the files that were read, and where each import has led.
  */
 // oxlint-disable-next-line no-restricted-imports -- The bytes of files are hashed.
-import { type Dirent, readdirSync, readFileSync, statSync } from "node:fs";
-import { basename, dirname, join, sep } from "node:path";
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { dirname, join, sep } from "node:path";
 import { sha256Hex } from "../../../base/hash.ts";
 import { followLink } from "./packCache.ts";
 
-/** Fingerprints by path. A path that ends with a separator stands for the list of a folder's entries. */
-export type PackInputs = ReadonlyMap<string, string>;
-
-/** Files that affect the imports of everything below their folder. */
-const CONFIGURATION_FILES = ["package.json", "tsconfig.json"];
-const IMPORTED_EXTENSION = /\.(?:[cm]?[jt]sx?|json|node)$/;
-
-let recording: { readonly inputs: Map<string, string>; readonly disk: DiskView } | undefined;
-
-/** Runs `pack`, and returns its result with its inputs. These are undefined if one of them has changed meanwhile. */
-export async function withRecordedInputs<T>(pack: () => Promise<T>): Promise<[T, PackInputs | undefined]> {
-  const [since, inputs] = [Date.now(), new Map<string, string>()];
-  recording = { inputs, disk: new DiskView() };
-  const result = await pack().finally(() => (recording = undefined));
-  return [result, areInputsUnchanged(inputs, since) ? inputs : undefined];
+/** A question to the resolver, with its answer. Only the resolver knows on which files that depends. */
+export interface Resolution {
+  readonly build: string;
+  readonly specifier: string;
+  readonly importer: string;
+  readonly kind: string;
+  readonly found: string | false | undefined;
 }
 
-/**
- * Adds paths, which need not exist, to the inputs that are being recorded, with their folders and configuration files.
- * @param listPaths is called only during a recording
- */
-export function recordInputs(listPaths: () => readonly string[]): void {
-  if (recording === undefined) return;
-  const { inputs, disk } = recording;
-  const paths = new Set(listPaths());
-  for (const path of paths) {
-    if (inputs.has(path)) continue;
-    inputs.set(path, disk.fingerprint(path));
-    const folder = dirname(join(path, "."));
-    for (const each of [folder, ...CONFIGURATION_FILES.map((name) => join(folder, name))]) paths.add(each);
-  }
+export interface PackInputs {
+  /** Fingerprints by path. A path that ends with a separator stands for the list of a folder's entries. */
+  readonly files: ReadonlyMap<string, string>;
+  readonly resolutions: readonly Resolution[];
+}
+
+let recording: { readonly files: Map<string, string>; readonly resolutions: Map<string, Resolution> } | undefined;
+
+/** Runs `pack`, and returns its result with its inputs. These are undefined if a file has changed meanwhile. */
+export async function withRecordedInputs<T>(pack: () => Promise<T>): Promise<[T, PackInputs | undefined]> {
+  const since = Date.now();
+  const { files, resolutions } = (recording = { files: new Map(), resolutions: new Map() });
+  const result = await pack().finally(() => (recording = undefined));
+  return [result, areFilesUnchanged(files, since) ? { files, resolutions: [...resolutions.values()] } : undefined];
+}
+
+/** Adds a path, which need not exist, to the inputs that are being recorded, with each package.json above it. */
+export function recordInput(path: string): void {
+  if (recording === undefined || recording.files.has(path)) return;
+  const { files } = recording;
+  files.set(path, fingerprint(path));
+  for (let below = path; below !== dirname(below); below = dirname(below))
+    files.getOrInsertComputed(join(dirname(below), "package.json"), fingerprint);
+}
+
+export function recordResolution(resolution: Resolution): void {
+  recording?.resolutions.set(JSON.stringify(resolution), resolution);
+  if (resolution.found) recordInput(resolution.found);
 }
 
 /** @param since a file that was written after this time, ms, counts as changed even if it has its old content */
-export function areInputsUnchanged(inputs: PackInputs, since = Number.POSITIVE_INFINITY): boolean {
-  const disk = new DiskView(since);
-  return inputs.entries().every(([path, fingerprint]) => disk.fingerprint(path) === fingerprint);
+export function areFilesUnchanged(files: PackInputs["files"], since?: number): boolean {
+  return files.entries().every(([path, known]) => fingerprint(path, since) === known);
 }
 
-/** Fingerprints paths, and lists each folder only once. */
-class DiskView {
-  readonly #folders = new Map<string, readonly Dirent[]>();
-  readonly #since: number;
-
-  constructor(since = Number.POSITIVE_INFINITY) {
-    this.#since = since;
-  }
-
-  /** A path's fingerprint has its content, and its neighbours with other extensions, which an import may prefer. */
-  fingerprint(path: string): string {
-    if (path.endsWith(sep)) return this.#listEntries(path, () => true);
-    // Some file systems ignore case.
-    const own = basename(path).toLowerCase();
-    const stem = `${own.replace(IMPORTED_EXTENSION, "")}.`;
-    const isRival = (name: string): boolean => name === own || (name.startsWith(stem) && IMPORTED_EXTENSION.test(name));
-    return `${this.#hashFile(path)} ${this.#listEntries(dirname(path), isRival)}`;
-  }
-
-  /** Hashes the content, because on some file systems an edit within the same second leaves the file's times alone. */
-  #hashFile(path: string): string {
-    try {
-      const stats = statSync(path, { throwIfNoEntry: false });
-      if (stats?.isFile() !== true) return "";
-      return Math.floor(stats.ctimeMs) > this.#since ? "written" : sha256Hex(readFileSync(path));
-    } catch {
-      return "";
-    }
-  }
-
-  #listEntries(folder: string, isListed: (lowerCaseName: string) => boolean): string {
-    return this.#folders
-      .getOrInsertComputed(folder, readFolder)
-      .filter(({ name }) => isListed(name.toLowerCase()))
-      .map((each) => (each.isSymbolicLink() ? `${each.name} ${followLink(join(folder, each.name))}` : each.name))
-      .join("/");
-  }
-}
-
-function readFolder(folder: string): Dirent[] {
+/** Hashes the content, because on some file systems an edit within the same second leaves the file's times alone. */
+function fingerprint(path: string, since = Number.POSITIVE_INFINITY): string {
   try {
-    // Most of the folders do not exist, and an exception takes longer than this check.
-    return statSync(folder, { throwIfNoEntry: false })?.isDirectory()
-      ? readdirSync(folder, { withFileTypes: true })
-      : [];
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats === undefined) return "";
+    if (path.endsWith(sep)) return readdirSync(path).join("/");
+    return Math.floor(stats.ctimeMs) > since ? "written" : `${followLink(path)} ${sha256Hex(readFileSync(path))}`;
   } catch {
-    return [];
+    return "";
   }
 }

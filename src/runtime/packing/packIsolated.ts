@@ -4,9 +4,7 @@ import { fileURLToPath } from "node:url";
 import { deserialize } from "node:v8";
 import { err, type Result } from "../../../base/result.ts";
 import { PACKED_CODE_MAX_BYTES } from "../../../chain/constants.ts";
-import { openDiskCache } from "../isolation/memoryImageCache.ts";
 import type { PackedApplication } from "./bundle.ts";
-import { areInputsUnchanged, type PackInputs } from "./packInputs.ts";
 import { recordFileHashes } from "./sourceFiles.ts";
 
 export interface PackRequest {
@@ -18,7 +16,8 @@ export interface PackRequest {
    */
   readonly wanted?: { readonly name: string; readonly version: number; readonly line: number };
   readonly findsOldForm?: boolean;
-  readonly recordsInputs?: boolean;
+  /** Whether an earlier result may be returned while none of its inputs has changed. */
+  readonly mayBeCached?: boolean;
 }
 
 export interface PackFailure {
@@ -36,8 +35,6 @@ export interface PackResponse {
   readonly result: PackResult;
   /** Hashes of the files that were read; empty for files that were not found. */
   readonly hashes: ReadonlyMap<string, string>;
-  /** Undefined unless the request asks for them, and if one of them has changed during the packing. */
-  readonly inputs?: PackInputs | undefined;
 }
 
 /** Path of the packing process's entry, which the build bundles with the command. */
@@ -70,14 +67,7 @@ export function packIsolated(request: PackRequest): PackResult {
  * must come from {@link packIsolated}, so that its hash follows from the sources alone.
  */
 export function packForTest(request: PackRequest, cacheFolder: string | undefined): PackResult {
-  const cache = openDiskCache(cacheFolder);
-  // Node.js removes the types, and another installation of the same build may have other releases of its dependencies.
-  const key = JSON.stringify(["pack", process.version, import.meta.url, request]);
-  const known = cache?.read(key) as Omit<PackResponse, "hashes"> | undefined;
-  if (known?.inputs !== undefined && areInputsUnchanged(known.inputs)) return known.result;
-  const { result, inputs } = runPackProcess({ ...request, recordsInputs: cache !== undefined }, cacheFolder);
-  if (result.ok && inputs !== undefined) cache?.write(key, { result, inputs });
-  return result;
+  return runPackProcess({ ...request, mayBeCached: true }, cacheFolder).result;
 }
 
 function runPackProcess(request: PackRequest, cacheFolder?: string): PackResponse {

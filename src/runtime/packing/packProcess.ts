@@ -20,8 +20,9 @@ import { findTimeDependentValue } from "./loadTimeClockCheck.ts";
 import type { PackFailure, PackResponse, PackRequest, PackResult } from "./packIsolated.ts";
 import { enableParsedPackageCache } from "./parsedPackages.ts";
 import { PackageChangeDetector, enableResultCache } from "./packCache.ts";
-import { recordInputs, withRecordedInputs } from "./packInputs.ts";
+import { recordInput } from "./packInputs.ts";
 import { type Build, BUILDS } from "./resolver.ts";
+import { reuseOrPack } from "./reusedPacks.ts";
 import { arrangeForReview } from "./reviewLayout.ts";
 import { explainImportError, NOT_AN_APPLICATION } from "./sourceErrors.ts";
 import {
@@ -48,7 +49,7 @@ interface Examined {
 
 /** Packs with the first build of the packages with which the application loads. */
 async function pack(request: PackRequest): Promise<PackResult> {
-  recordInputs(() => [request.file]);
+  recordInput(request.file);
   // The resolver spells folders as the system does, which on Windows can differ from Node.js.
   const file = realpathSync.native(request.file);
   const failures: PackFailure[] = [];
@@ -156,8 +157,8 @@ function toPackFailure(error: unknown, file: string): PackFailure {
 
 async function onPackRequest(request: PackRequest): Promise<PackResponse> {
   const run = () => pack(request).catch((error: unknown) => err(toPackFailure(error, request.file)));
-  const [result, inputs] = request.recordsInputs === true ? await withRecordedInputs(run) : [await run()];
-  return { result, hashes: getApplicationFileHashes(), inputs };
+  const result = await (request.mayBeCached === true ? reuseOrPack(request, run) : run());
+  return { result, hashes: getApplicationFileHashes() };
 }
 
 /** Serves packing requests until the installed packages change. */

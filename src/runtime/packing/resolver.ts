@@ -1,22 +1,15 @@
 /** Resolves imports as Vite does, with the bundler's resolver. */
 import { existsSync } from "node:fs";
 import { createRequire, isBuiltin } from "node:module";
-import { dirname, join, resolve, sep } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { unescape } from "node:querystring";
 import { pathToFileURL } from "node:url";
 import type * as Bundler from "rolldown/experimental";
 import { getSystemErrorCode } from "../../system/systemError.ts";
 import { leadsToUnfrozenFile } from "./frozenVersions.ts";
-import { recordInputs } from "./packInputs.ts";
+import { recordResolution, type Resolution } from "./packInputs.ts";
 import { findProjectFolder, getPackageRelease, isInstalledFile, recordLoadedFile } from "./sourceFiles.ts";
-import {
-  findTsconfig,
-  listAliasTargets,
-  listConfigValues,
-  listFoldersAbove,
-  listTsconfigs,
-  matchAliases,
-} from "./tsconfig.ts";
+import { findTsconfig, listConfigValues, listTsconfigs } from "./tsconfig.ts";
 
 /** The builds that a package can have, in the order in which isolated code prefers them. */
 export const BUILDS = ["default", "browser", "node"] as const;
@@ -51,8 +44,14 @@ export class Resolver {
 
   /** Returns the imported file; false if the build for browsers replaces it by nothing; undefined if there is none. */
   find(specifier: string, importer: string, kind: Kind = "import"): string | false | undefined {
+    const found = this.#search(specifier, importer, kind);
+    recordResolution({ build: this.#build, specifier, importer, kind, found });
+    return found;
+  }
+
+  #search(specifier: string, importer: string, kind: Kind): string | false | undefined {
     for (const factory of this.#listFactories(specifier, importer, kind)) {
-      const { path, error } = resolveAndRecord(factory, specifier, importer);
+      const { path, error } = factory.resolveFileSync(importer, specifier);
       if (error?.startsWith("Path is ignored") === true && this.#build === "browser") return false;
       // An installed package with the name of a module of Node.js may be there by the chance of hoisting.
       if (isBuiltin(specifier))
@@ -67,7 +66,7 @@ export class Resolver {
     }
     // Node.js reads a path as a URL, in which `%20` is a space.
     const decoded = isPath(specifier) ? unescape(specifier) : specifier;
-    return decoded === specifier ? undefined : this.find(decoded, importer, kind);
+    return decoded === specifier ? undefined : this.#search(decoded, importer, kind);
   }
 
   /** Returns the file that an import of types leads to, which may be a declaration file. */
@@ -76,7 +75,7 @@ export class Resolver {
     let found = this.find(specifier, importer) || undefined;
     for (const factory of this.#listFactories(specifier, importer, "import"))
       for (const each of [specifier, `${stem}.d.ts`, `${stem}/index.d.ts`])
-        found ??= resolveAndRecord(factory, each, importer).path;
+        found ??= factory.resolveFileSync(importer, each).path;
     return found;
   }
 
@@ -101,9 +100,12 @@ export class Resolver {
       const aliases: unknown = specifier.startsWith("#")
         ? listConfigValues([join(folder, "package.json")], "imports")[0]
         : Reflect.get(this.#bundler.resolveTsconfig(importer)?.tsconfig.compilerOptions ?? {}, "paths");
-      // The pattern `*` also matches the names of packages.
-      const { "*": _, ...named } = Object(aliases) as Readonly<Record<string, unknown>>;
-      return matchAliases(specifier, named).map((each) => resolve(folder, each));
+      return Object.entries(aliases ?? {}).flatMap(([pattern, targets]) => {
+        const [prefix = "", suffix] = pattern.split("*");
+        if (suffix === undefined ? specifier !== prefix : prefix === "" || !specifier.startsWith(prefix)) return [];
+        const middle = specifier.slice(prefix.length, specifier.length - (suffix?.length ?? 0));
+        return [targets as string].flat().map((each) => resolve(folder, each.replace("*", middle)));
+      });
     } catch {
       return []; // The resolver reports a damaged configuration.
     }
@@ -142,42 +144,18 @@ export class Resolver {
   }
 }
 
+/** Whether each import still leads where it has led. */
+export function areResolutionsUnchanged(resolutions: readonly Resolution[]): boolean {
+  const resolvers = new Map<string, Resolver>();
+  return resolutions.every(({ build, specifier, importer, kind, found }) => {
+    const resolver = resolvers.getOrInsertComputed(build, () => new Resolver(build as Build));
+    return resolver.find(specifier, importer, kind as Kind) === found;
+  });
+}
+
 /** Whether a specifier is a relative or absolute path, and not the name of a package or an alias. */
 export function isPath(specifier: string): boolean {
   return /^(?:\.{1,2}$|\.{0,2}\/)/.test(specifier);
-}
-
-/** Resolves an import, and records the places on which the answer depends. */
-function resolveAndRecord(
-  factory: Bundler.ResolverFactory,
-  specifier: string,
-  importer: string,
-): Bundler.ResolveResult {
-  recordInputs(() => listSearchedPaths(specifier, importer));
-  const found = factory.resolveFileSync(importer, specifier);
-  recordInputs(() => {
-    if (found.path === undefined) return [];
-    // A package.json can map a name to another package, whose link is then an input, too.
-    const name = isPath(specifier) ? undefined : getPackageRelease(found.path)?.release.replace(/@[^@]*$/, "");
-    return [found.path, ...(name === undefined ? [] : listSearchedPaths(name, importer))];
-  });
-  return found;
-}
-
-/** Lists the paths at which an import may find a file or a folder, and the configuration that decides about them. */
-function listSearchedPaths(specifier: string, importer: string): string[] {
-  const withEntries = (path: string): string[] => [path, join(path, sep)];
-  const path = specifier.replace(/(?<=.)[?#].*/s, "");
-  if (isPath(specifier))
-    return [...new Set([specifier, path])].flatMap((each) => withEntries(resolve(dirname(importer), each)));
-  const folders = listFoldersAbove(importer);
-  // The resolver also tries the tsconfig.json of the folders further up.
-  const nearest = isInstalledFile(importer)
-    ? []
-    : folders.map((folder) => join(folder, "tsconfig.json")).filter(existsSync);
-  const configs = nearest.flatMap(listTsconfigs);
-  const packages = folders.map((folder) => join(folder, "node_modules", path));
-  return [...configs, ...[...listAliasTargets(path, configs), ...packages].flatMap(withEntries)];
 }
 
 function listSpellings(path: string): string[] {

@@ -7,7 +7,7 @@ import { sha256Hex } from "../../../base/hash.ts";
 import { normalizeText } from "../loading/packedFile.ts";
 import { readLossyText } from "../../system/textFile.ts";
 import { memoizeResult } from "./packCache.ts";
-import { recordInputs } from "./packInputs.ts";
+import { recordInput } from "./packInputs.ts";
 
 const PACKAGE = "cairn-ledger";
 /** URLs of Cairn's own source folders, whose files never count as application code. Examples and tests can. */
@@ -54,7 +54,7 @@ export function drainRecordedFiles(): string[] {
 export function recordLoadedFile(url: string): void {
   if (!url.startsWith("file:")) return;
   recordedUrls.add(url);
-  recordInputs(() => [fileURLToPath(url)]);
+  recordInput(fileURLToPath(url));
   if (url.includes("/node_modules/") || isCairnSource(url)) return;
   const file = fileURLToPath(url);
   fileHashes.set(file, existsSync(file) ? sha256Hex(readFileSync(file)) : "");

@@ -1,7 +1,7 @@
 /** Reads what the resolver does not tell of a tsconfig.json: the files that it consists of, and its options. */
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join, resolve } from "node:path";
+import { dirname, join } from "node:path";
 import { type AnyNode, parseExpressionAt } from "acorn";
 import { readLossyText } from "../../system/textFile.ts";
 import { readModuleType } from "./sourceFiles.ts";
@@ -28,36 +28,6 @@ export function listTsconfigs(file: string): string[] {
     }
   }
   return [...configs];
-}
-
-/** Lists the folders above a file, the nearest first. */
-export function listFoldersAbove(file: string): string[] {
-  return dirname(file) === file ? [] : [dirname(file), ...listFoldersAbove(dirname(file))];
-}
-
-/**
- * Lists the paths to which `paths` or `baseUrl` could lead a name. The list has more than the resolver tries, because it
- * combines the options of all given files.
- */
-export function listAliasTargets(specifier: string, configs: readonly string[]): string[] {
-  const aliases = listConfigValues(configs, "paths").flatMap((paths) => matchAliases(specifier, paths));
-  const baseUrls = listConfigValues(configs, "baseUrl").map(String);
-  const toRelative = (path: string): string => path.replace("${configDir}", ".");
-  return configs.flatMap((config) =>
-    [".", ...baseUrls].flatMap((base) =>
-      [specifier, ...aliases].map((target) => resolve(dirname(config), toRelative(base), toRelative(target))),
-    ),
-  );
-}
-
-/** Applies the patterns of `paths` in a tsconfig.json, or of `imports` in a package.json, to a name. */
-export function matchAliases(specifier: string, aliases: unknown): string[] {
-  return Object.entries(aliases ?? {}).flatMap(([pattern, targets]) => {
-    const [prefix = "", suffix] = pattern.split("*");
-    if (suffix === undefined ? specifier !== prefix : !specifier.startsWith(prefix)) return [];
-    const middle = specifier.slice(prefix.length, specifier.length - (suffix?.length ?? 0));
-    return [targets as unknown].flat().flatMap((each) => (typeof each === "string" ? each.replace("*", middle) : []));
-  });
 }
 
 /** Lists the values of a name, at any depth, in JSON files that may have comments. A damaged file has none. */

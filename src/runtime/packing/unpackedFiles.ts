@@ -5,7 +5,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join, posix, sep } from "node:path";
 import type { Plugin } from "rolldown";
-import { recordInputs } from "./packInputs.ts";
+import { recordInput } from "./packInputs.ts";
 
 /** Matches `require("./locale/" + name)`, also with a template or an alias of `require`, and captures the folder. */
 const COMPUTED_REQUIRE = /[rR]equire\(["'`](\.[\w./-]{0,100}\/)(?:["'`] ?\+|\$\{)/g;
@@ -28,7 +28,7 @@ export const unpackedFilesPlugin: Plugin = {
 };
 
 function listScripts(folder: string): string[] {
-  recordInputs(() => [join(folder, sep)]);
+  recordInput(join(folder, sep));
   return existsSync(folder)
     ? readdirSync(folder)
         .filter((name) => /\.(?:js|json)$/.test(name))

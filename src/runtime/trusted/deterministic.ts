@@ -57,7 +57,7 @@ export function runDeterministically<T>(run: () => T): T {
 }
 
 /** Sets the process's time zone to UTC while `run` runs. */
-export function runInUtc<T>(run: () => T): T {
+function runInUtc<T>(run: () => T): T {
   const zone = process.env["TZ"];
   if (zone === "UTC") return run();
   process.env["TZ"] = "UTC";

@@ -18,7 +18,7 @@ import { dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { writeSourceTrustMode } from "../../../src/directory/findApplication.ts";
 import { MemoryImageCache } from "../../../src/runtime/isolation/memoryImageCache.ts";
-import { areInputsUnchanged, recordInputs, withRecordedInputs } from "../../../src/runtime/packing/packInputs.ts";
+import { areFilesUnchanged, recordInput, withRecordedInputs } from "../../../src/runtime/packing/packInputs.ts";
 import type * as Packing from "../../../src/runtime/packing/packIsolated.ts";
 import { CAIRN, runProgram } from "../../../tools/network/processes.ts";
 import { importBuilt, runBuilt } from "../../fixtures/builtPackage.ts";
@@ -155,6 +155,29 @@ test("An application is packed again after a change of its aliases, or of the fi
   });
 });
 
+test("An application is packed again after a change that only the resolver knows of", () => {
+  const referencing = (target: string) =>
+    JSON.stringify({ include: ["."], compilerOptions: { paths: { rates: [target] } } });
+  const project = new Project({
+    "app/package.json": manifest("app", { imports: { "#config": "./current.ts" } }),
+    "app/tsconfig.json": JSON.stringify({ files: [], references: [{ path: "tsconfig.app.json" }] }),
+    "app/tsconfig.app.json": referencing("./empty.ts"),
+    "app/main.ts": importing("#config", "rates", "built"),
+    "app/empty.ts": exporting(""),
+    "app/live.ts": exporting("a link behind imports"),
+    "app/rates.ts": exporting("a referenced tsconfig"),
+    "node_modules/built/package.json": manifest("built", { main: "dist/index.js" }),
+    "node_modules/built/index.js": exporting(""),
+    "node_modules/built/dist/index.d.ts": "",
+  });
+  project.link("app/current.ts", "app/empty.ts");
+  project.expectNoticed({
+    "a link behind imports": () => project.link("app/current.ts", "app/live.ts"),
+    "a referenced tsconfig": () => project.write("app/tsconfig.app.json", referencing("./rates.ts")),
+    "a main file that is built later": (title) => project.write("node_modules/built/dist/index.js", exporting(title)),
+  });
+});
+
 test("An application is packed again after a change of its frozen versions", () => {
   const project = new Project({
     "app/package.json": manifest("app"),
@@ -175,8 +198,8 @@ test("An application is packed again after a change of its frozen versions", () 
 test("Inputs that change during the packing are not kept, even if the change is undone", async () => {
   const file = join(write(scratchDirectory(), { "a.ts": "1" }), "a.ts");
   const record = async (meanwhile: () => unknown) =>
-    (await withRecordedInputs(async () => (recordInputs(() => [file]), await meanwhile())))[1];
-  expect(areInputsUnchanged((await record(() => undefined))!)).toBe(true);
+    (await withRecordedInputs(async () => (recordInput(file), await meanwhile())))[1];
+  expect(areFilesUnchanged((await record(() => undefined))!.files)).toBe(true);
   const undone = await record(() => {
     // The clock of a file system lags behind that of the process.
     const since = Date.now();
@@ -184,7 +207,6 @@ test("Inputs that change during the packing are not kept, even if the change is 
     while (statSync(file).ctimeMs < since + 1);
   });
   expect(undone).toBeUndefined();
-  expect(await record(() => writeFileSync(file.replace(/ts$/, "js"), ""))).toBeUndefined();
   expect(await record(() => rmSync(file))).toBeUndefined();
 });
 
@@ -201,8 +223,8 @@ test("Only an intact and private cache of the same build is used, and never by c
 
   // An entry with other code shows whether the cache is read.
   const folder = dirname(project.listCached()[0] as string);
-  const module = new URL("../../../dist/src/runtime/packing/packIsolated.js", import.meta.url).href;
-  const key = JSON.stringify(["pack", process.version, module, { file }]);
+  const module = new URL("../../../dist/src/runtime/packing/reusedPacks.js", import.meta.url).href;
+  const key = JSON.stringify(["pack", process.version, module, { file, mayBeCached: true }]);
   const entry = new MemoryImageCache(folder, VERSION).read(key) as Packing.PackResponse;
   const planted = { ...entry, result: { ok: true, value: { packed: { modules: [{ text: "planted" }] } } } };
   const plant = (build = VERSION): string => {
@@ -229,7 +251,7 @@ test("Only an intact and private cache of the same build is used, and never by c
   }
 });
 
-test("Test files that run together fill the user's cache, and a later one starts no process", async () => {
+test("Test files that run together fill the user's cache, and a later one reuses it", async () => {
   const project = new Project({
     "main.ts": importing("./value.ts"),
     "value.ts": exporting("first"),
@@ -238,14 +260,18 @@ test("Test files that run together fill the user's cache, and a later one starts
   });
   mkdirSync(join(project.root, "node_modules"));
   symlinkSync(join(CAIRN, "../.."), join(project.root, "node_modules/cairn-ledger"));
-  const run = (variables = {}, flags: string[] = []) => {
+  const run = (variables = {}) => {
     const env = { NODE_COMPILE_CACHE: undefined, XDG_CACHE_HOME: project.cache, ...variables };
-    return runProgram(process.execPath, [...flags, "run.js"], { cwd: project.root, env, withinMs: 200_000 });
+    return runProgram(process.execPath, ["run.js"], { cwd: project.root, env, withinMs: 200_000 });
   };
-  const withoutProcesses = ["--permission", "--allow-fs-read=*", "--allow-fs-write=*"];
+  const listVersions = () =>
+    globSync(join(project.cache, "cairn/images-*/*")).map((each) => statSync(each).birthtimeMs);
+  expect(await run({ NODE_DISABLE_COMPILE_CACHE: "1" })).toBe("first\n");
+  expect(listVersions()).toEqual([]);
   expect(await Promise.all([run(), run(), run()])).toEqual(["first\n", "first\n", "first\n"]);
-  expect(await run({}, withoutProcesses)).toBe("first\n");
-  await expect(run({ NODE_DISABLE_COMPILE_CACHE: "1" }, withoutProcesses)).rejects.toThrow("ERR_ACCESS_DENIED");
+  const filled = listVersions();
+  expect(filled).not.toEqual([]);
+  expect([await run(), listVersions()]).toEqual(["first\n", filled]);
   project.write("value.ts", exporting("second"));
   expect(await run()).toBe("second\n");
 });

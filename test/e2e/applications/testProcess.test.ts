@@ -13,7 +13,7 @@ const cwd = write(scratchDirectory(), {
   "node_modules/calendar/epoch.js": "module.exports = new Date(1970, 0, 1).getTime();",
   "main.js": `import { application, collection } from "cairn-ledger/application"; import { epoch, hourOf } from "calendar";
     const any = { "~standard": { version: 1, vendor: "none", validate: (value) => ({ value }) } };
-    export default application("odd", { times: collection().index("hour", (time) => hourOf(time)) })
+    export default application("odd", { times: collection().index("hour", (time) => hourOf(time) + epoch) })
       .operation("it", any, (_, { times }) => [epoch, hourOf(0), times.by("hour", 0).count()]);`,
   // Node.js loads some globals at their first use, so the first description reads each of them.
   "describe.js": `import module from "node:module";
