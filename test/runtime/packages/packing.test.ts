@@ -2,11 +2,12 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import { FIRST_RUNTIME } from "../../../chain/execution/runtimes.ts";
 import { findIsolatedCallHandle, loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { packIsolated } from "../../../src/runtime/packing/packIsolated.ts";
 import { buildProposal } from "../../../src/governance/buildProposal.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
-import { HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
+import { moveToRuntime, HEAD, outcomeOf, sourceOfBodies } from "../isolation/guests.ts";
 import { write } from "../sandbox/written.ts";
 
 const dir = scratchDirectory();
@@ -48,7 +49,7 @@ it("Modules run in the order of their imports and in their own mode, and may rea
 });
 
 it(
-  "Only a file of format 3 has the deeper stack, only while it loads, and only from version 7 of the rules on",
+  "Only a file that declares it has the deeper stack, only while it loads, and only under rules that know its format",
   { tags: ["release"] },
   () => {
     const packed = mustPack(
@@ -65,7 +66,6 @@ it(
     expect(loadIsolatedApplication({ ...packed, code: "other", loadsDeeply: undefined }).unfit).toContain("too many");
 
     const file = join(dir, "deep.cairn");
-    writeFileSync(file, packed.bytes);
     const propose = (rules: number) => {
       const now = {
         terms: {},
@@ -74,8 +74,14 @@ it(
       };
       return buildProposal({ now } as never, { application: file }, 0);
     };
-    expect(() => propose(6)).toThrow("from version 7 on");
-    expect(propose(7).code).toBe(packed.code);
+    for (const [each, needed] of [
+      [moveToRuntime(packed, FIRST_RUNTIME), 7],
+      [packed, 9],
+    ] as const) {
+      writeFileSync(file, each.bytes);
+      expect(() => propose(needed - 1)).toThrow(`needs version ${needed} of the rules`);
+      expect(propose(needed).code).toBe(each.code);
+    }
   },
 );
 
