@@ -2,6 +2,7 @@
 import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
+import { RULES_VERSION } from "../../../chain/versions.ts";
 import type { Packed } from "../../../src/runtime/loading/packedFile.ts";
 import { listCodeHashesByAge, readCodeHashList } from "../../../src/directory/codeFiles.ts";
 import { reservePorts, scratchDirectory } from "../../fixtures/resources.ts";
@@ -75,10 +76,10 @@ test("a chain moves to isolated code, and a producer that has missed three upgra
   await until(() => installedIn("net/node2").length === 2);
   expect(installedIn("net/node2")).toEqual([files.trusted.code, files.replaced.code]);
 
-  const moved = await cairn("producers propose net/node0 net/node1 --application files/one");
+  const moved = await cairn("producers propose net/node0 net/node1 --application files/one --upgrade");
   expect(moved.err).not.toMatch(/install|allows/);
   await reaches(c, await write(a));
-  expect(c.api.producerSet()).toMatchObject({ versions: { rules: 6 }, terms: { code: files.one.code } });
+  expect(c.api.producerSet()).toMatchObject({ versions: { rules: RULES_VERSION }, terms: { code: files.one.code } });
   await until(() => installedIn("net/node2").join() === [files.trusted.code, files.one.code].join());
   await c.stop();
 
