@@ -127,6 +127,34 @@ test("A packed file tells which fields an entry may lack, without those that an 
   expect(listOmissibleFields(packed)).toEqual({ a: ["note"], b: ["why"] });
 });
 
+test.each([
+  "collection<ReturnType<typeof make> & { rank?: number }>()",
+  "collection<Child>(); interface Child extends TypeOfPackage { rank: 1 }",
+  "collection<Twice>(); interface Twice { rank: 1 } interface Twice { note?: string }",
+  "collection<typeof sample>(); const sample: TypeOfPackage = { rank: 1 }",
+  "collection<typeof sample>(); const sample = { rank: 1 } as TypeOfPackage",
+  'collection<Pick<{ rank: 1, note?: string }, "rank" | KeysOfPackage>>()',
+  "collection<z.infer<typeof row>>(); const row = z.object({ ...shapeOfPackage, rank: z.number() })",
+  "collection<z.infer<typeof row>>(); const row = z.object({ rank: z.number() }).catchall(z.string())",
+  "collection<z.infer<typeof row>>(); const row = z.looseObject({ rank: z.number() })",
+  "collection(schemaWithoutJsonSchema)",
+  "collectionOfPackage()",
+])("A packed file does not claim to know all fields of %s", async (source) => {
+  const [declaration, rest = ""] = source.split("; ");
+  const packed = await pack(2, {
+    "app.ts": `${rest};
+      application("x", { a: collection<{ cents: 1 }>(), b: collection<{ id: 1; note: TypeOfPackage }>() })
+        .nextVersion({ a: ${declaration} }, { b: (old) => old });`,
+  });
+  expect(listOmissibleFields(packed)).toEqual({ b: ["note"] });
+});
+
+test("The types in a file of release 0.8.0, which can lack fields, tell nothing about the fields of entries", async () => {
+  const packed = await pack(2, { "app.ts": "" });
+  const types = { path: TYPES_MODULE, imports: {}, text: '{"a": {"key": "string", "value": {"rank": "number"}}}' };
+  expect(listOmissibleFields({ ...packed, modules: [types] })).toEqual({});
+});
+
 const APP = `import "zod"; import "./rate.json"; const f = () => { return 1; }, parts = { c: collection<number>() };`;
 const packFirst = () => pack(1, { "app.ts": APP, "rate.json": "[1]" }, { zod: "node_modules/1-zod.js" });
 function packSecond(files: Files = {}, imports: Files = {}, version = 2): Promise<Packed> {

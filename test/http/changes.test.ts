@@ -51,6 +51,17 @@ test("GET /v1/changes names no conversion that the code does not describe, so th
   expect((await app.inject("/v1/changes")).json().optionalFields).toEqual({ byId: ["note"] });
 });
 
+test("GET /v1/changes calls no list of fields complete while the code has a later version than the entries", async () => {
+  const node = makeNode();
+  node.changesPage = { ...node.changesPage!, version: 2 };
+  const second = TICKETS.nextVersion({}, { byId: (ticket) => ticket });
+  const byId = collection(z.object({ id: z.string() }));
+  node.description = second.nextVersion({ byId }, { byId: () => ({ id: "" }) }).describe();
+  Object.assign(node, { listOptionalFields: () => ({ byId: [] }) });
+  const { optionalFields, partlyDescribed } = (await (await appOf(node)).inject("/v1/changes")).json();
+  expect([optionalFields, partlyDescribed]).toEqual([undefined, ["byId"]]);
+});
+
 test("GET /v1/changes lists the fields of the collections that have a schema", async () => {
   const part = z.object({ n: z.int() }).meta({ id: "part" });
   const lot = z.discriminatedUnion("kind", [

@@ -40,7 +40,9 @@ function listFields(root: unknown): { fields: Record<string, string>; mixed: str
       typeof schema["$ref"] === "string"
         ? [resolve(root, schema["$ref"])]
         : (schema["anyOf"] ?? schema["oneOf"] ?? schema["allOf"]);
-    return Array.isArray(inner) ? inner.flatMap((each) => listVariants(each, depth + 1)) : [schema];
+    if (!Array.isArray(inner)) return [schema];
+    const shared = "properties" in schema ? [schema] : [];
+    return [...shared, ...inner.flatMap((each) => listVariants(each, depth + 1))];
   };
   const types = new Map<string, Set<unknown>>();
   const variants = listVariants(root);
@@ -49,7 +51,8 @@ function listFields(root: unknown): { fields: Record<string, string>; mixed: str
       types.set(name, new Set([...(types.get(name) ?? []), ...listVariants(field).flatMap(listTypes)]));
   const isOpen = variants.some(
     ({ type = "object", properties, additionalProperties, patternProperties }) =>
-      type === "object" && (!isObject(properties) || Boolean(additionalProperties) || Boolean(patternProperties)),
+      [type].flat().includes("object") &&
+      (!isObject(properties) || Boolean(additionalProperties) || Boolean(patternProperties)),
   );
   // A variant without a type takes values of all types.
   const mixed = [...types].flatMap(([name, all]) => (all.has(undefined) || all.size > 1 ? name : []));

@@ -4,11 +4,13 @@ import { z } from "zod";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
 import { FROZEN_FOLDER } from "./frozenVersions.ts";
 import { findProjectFolder } from "./sourceFiles.ts";
-import { isMembers, type Members, readStoredTypes, type StoredType, UNKNOWN } from "./storedTypes.ts";
+import { type Members, readOmissibleFields, readStoredTypes, type StoredType } from "./storedTypes.ts";
 import type { TypedSource } from "./typedSources.ts";
 
 /** The module with the types of a version's collections. Nothing imports it, so no node runs it. */
 export const TYPES_MODULE = "cairn-stored-types.json";
+/** The member of {@link TYPES_MODULE} that has the result of {@link readOmissibleFields}. Release 0.8.0 writes none. */
+const OMISSIBLE_FIELDS = "[omissible]";
 
 /** Returns the frozen version to which a module belongs, or 0 for any other module. */
 export function getFrozenVersion(path: string): number {
@@ -32,7 +34,9 @@ export function arrangeForReview(
   const folder = findProjectFolder(entry);
   const versions = Map.groupBy(sources, ({ file }) => getFrozenVersion(relative(folder, file).replaceAll(sep, "/")));
   const added = [...versions].flatMap(([version, files]) => {
-    const text = JSON.stringify(readStoredTypes(files, sources), null, 2);
+    const extras = Object.entries({ [OMISSIBLE_FIELDS]: readOmissibleFields(files, sources) });
+    const filled = extras.filter(([, members]) => Object.keys(members).length > 0);
+    const text = JSON.stringify({ ...readStoredTypes(files, sources), ...Object.fromEntries(filled) }, null, 2);
     return text === "{}" ? [] : { path: toFrozenPath(version, TYPES_MODULE), imports: {}, text };
   });
   return [...added, ...modules].sort((a, b) => getFrozenVersion(a.path) - getFrozenVersion(b.path));
@@ -41,8 +45,7 @@ export function arrangeForReview(
 const typeSchema: z.ZodType<StoredType> = z.lazy(() => z.union([z.string(), z.array(typeSchema), membersSchema]));
 const membersSchema = z.record(z.string(), typeSchema);
 
-/** Reads the types that a packed file lists; undefined if it has no valid list. */
-export function readTypes({ modules }: PackedContent, frozenVersion: number): Members | undefined {
+function readTypesModule({ modules }: PackedContent, frozenVersion: number): Members | undefined {
   const text = modules.find(({ path }) => path === toFrozenPath(frozenVersion, TYPES_MODULE))?.text;
   try {
     return membersSchema.parse(JSON.parse(text ?? ""));
@@ -51,33 +54,18 @@ export function readTypes({ modules }: PackedContent, frozenVersion: number): Me
   }
 }
 
+/** Reads the types of the collections that a packed file lists; undefined if it has no valid list. */
+export function readTypes(packed: PackedContent, frozenVersion: number): Members | undefined {
+  const all = readTypesModule(packed, frozenVersion);
+  return all && Object.fromEntries(Object.entries(all).filter(([name]) => !name.startsWith("[")));
+}
+
+const omissibleFieldsSchema = z.record(z.string(), z.array(z.string())).catch({});
 const omissibleFields = new WeakMap<PackedContent, Record<string, string[]>>();
 
-/**
- * Lists by collection the declared fields that an entry may lack: optional ones, and those of a part of a union. It
- * leaves out a collection whose fields are not known.
- */
+/** Lists the fields that an entry may lack, for each collection whose fields the packed file knows for certain. */
 export function listOmissibleFields(packed: PackedContent): Record<string, string[]> {
-  const listed =
-    omissibleFields.get(packed) ??
-    Object.fromEntries(
-      Object.entries(readTypes(packed, 0) ?? {}).flatMap(([collection, declarations]) => {
-        const values = listVariants(declarations).map(({ value = [] }) => value);
-        const isOpen = values.flat().some((each) => each === UNKNOWN || (isMembers(each) && "[key]" in each));
-        return isOpen ? [] : [[collection, [...new Set(values.flatMap(listOmissibleMembers))]]];
-      }),
-    );
-  omissibleFields.set(packed, listed);
-  return listed;
-}
-
-function listOmissibleMembers(value: StoredType): string[] {
-  const variants = listVariants(value);
-  const isRequired = (name: string): boolean =>
-    variants.every((each) => ![each[name] ?? "undefined"].flat().includes("undefined"));
-  return [...new Set(variants.flatMap(Object.keys))].filter((name) => !isRequired(name));
-}
-
-function listVariants(type: StoredType): Members[] {
-  return [type].flat().filter(isMembers);
+  return omissibleFields.getOrInsertComputed(packed, () =>
+    omissibleFieldsSchema.parse(readTypesModule(packed, 0)?.[OMISSIBLE_FIELDS]),
+  );
 }

@@ -17,6 +17,7 @@ export const UNKNOWN = "unknown";
 const NODES_MAX = 20_000;
 
 type Node = ESTree.Node;
+type PartKind = "collection";
 interface Scope {
   readonly source: TypedSource;
   readonly sources: readonly TypedSource[];
@@ -24,24 +25,14 @@ interface Scope {
   /** The declarations and exports that are being read, at which a recursion ends. */
   readonly open: readonly Node[];
   readonly budget: { nodes: number };
+  /** Whether a type is unknown unless all its members are certain. Otherwise it has the members that can be read. */
+  readonly isExact: boolean;
 }
 
 /** Returns the key and value of each collection that `files` declare. Several declarations of a name give a union. */
 export function readStoredTypes(files: readonly TypedSource[], sources: readonly TypedSource[]): Members {
-  const found = new Map<string, Members[]>();
-  for (const source of files) {
-    const nodes: unknown[] = [source.program];
-    for (const node of nodes as (Node | undefined)[]) {
-      for (const child of Object.values(node ?? {})) if (typeof child === "object") nodes.push(child);
-      // A declaration is a property such as `name: collection<Value, Key>()`.
-      if (node?.type !== "Property" || node.computed) continue;
-      const scope: Scope = { source, sources, parameters: new Map(), open: [], budget: { nodes: NODES_MAX } };
-      const [name, type] = [toNames(node.key).join(), readCollection(node.value, scope)];
-      if (type !== undefined) found.getOrInsert(name, []).push(type);
-    }
-  }
   return toMembers(
-    [...found].map(([name, types]) => {
+    [...readParts("collection", files, sources, false)].map(([name, types]) => {
       // An unknown value, as in a generic function, would let every change of the other declarations pass.
       const known = types.filter(({ value }) => value !== UNKNOWN);
       return [name, unite(known.length > 0 ? known : types)];
@@ -49,24 +40,75 @@ export function readStoredTypes(files: readonly TypedSource[], sources: readonly
   );
 }
 
-/** Follows names, methods such as `index`, and own functions to a call of `collection`. */
-function readCollection(node: Node | null, scope: Scope, given: readonly StoredType[] = []): Members | undefined {
-  if (node?.type === "VariableDeclarator") return readCollection(node.init, scope, given);
+/**
+ * Lists by collection the declared fields that an entry may lack: optional ones, and those of a part of a union. It leaves
+ * out a collection unless all fields of all its declarations are certain.
+ */
+export function readOmissibleFields(files: readonly TypedSource[], sources: readonly TypedSource[]): Members {
+  return toMembers(
+    [...readParts("collection", files, sources, true)].flatMap(([name, declarations]): [string, StoredType][] => {
+      const values = declarations.map(({ value = UNKNOWN }) => [value].flat());
+      const isOpen = values.flat().some((each) => each === UNKNOWN || (isMembers(each) && "[key]" in each));
+      return isOpen
+        ? []
+        : [[name, [...new Set(values.flatMap((each) => listOmissibleMembers(each.filter(isMembers))))]]];
+    }),
+  );
+}
+
+function listOmissibleMembers(variants: readonly Members[]): string[] {
+  const mayLack = (name: string): boolean =>
+    variants.some((each) => [each[name] ?? UNKNOWN].flat().some((type) => type === "undefined" || type === UNKNOWN));
+  return variants.flatMap(Object.keys).filter(mayLack);
+}
+
+/** The functions whose first object has an application's collections and events. */
+const PART_TAKERS = ["application", "parts", "nextVersion"];
+
+/** Finds the declarations by name. A declaration is a property such as `name: collection<Value, Key>()`. */
+function readParts(kind: PartKind, files: readonly TypedSource[], sources: readonly TypedSource[], isExact: boolean) {
+  const found = new Map<string, Members[]>();
+  for (const source of files) {
+    const nodes: unknown[] = [source.program];
+    /** The properties that surely declare a part, even if a package makes it. */
+    const certain = new Set<Node>();
+    for (const node of nodes as (Node | undefined)[]) {
+      for (const child of Object.values(node ?? {})) if (typeof child === "object") nodes.push(child);
+      if (isExact && node?.type === "CallExpression" && PART_TAKERS.includes(toNames(node.callee).at(-1) ?? ""))
+        for (const each of node.arguments.slice(0, toNames(node.callee).at(-1) === "application" ? 2 : 1))
+          if (each.type === "ObjectExpression") for (const property of each.properties) certain.add(property);
+      if (node?.type !== "Property" || node.computed) continue;
+      const scope: Scope = { source, sources, parameters: new Map(), open: [], budget: { nodes: NODES_MAX }, isExact };
+      const type = readPart(kind, node.value, scope) ?? (certain.has(node) ? { value: UNKNOWN } : undefined);
+      if (type !== undefined) found.getOrInsert(toNames(node.key).join(), []).push(type);
+    }
+  }
+  return found;
+}
+
+/** Follows names, methods such as `index`, and own functions to a call of the function `kind`. */
+function readPart(
+  kind: PartKind,
+  node: Node | null,
+  scope: Scope,
+  given: readonly StoredType[] = [],
+): Members | undefined {
+  if (node?.type === "VariableDeclarator") return readPart(kind, node.init, scope, given);
   if (node?.type === "ArrowFunctionExpression" || node?.type === "FunctionDeclaration")
-    return readCollection(node.body, bindParameters(node.typeParameters, given, scope));
+    return readPart(kind, node.body, bindParameters(node.typeParameters, given, scope));
   if (node?.type === "BlockStatement")
-    return readCollection([...node.body].find((each) => each.type === "ReturnStatement")?.argument ?? null, scope);
+    return readPart(kind, [...node.body].find((each) => each.type === "ReturnStatement")?.argument ?? null, scope);
   const call = node?.type === "CallExpression" ? node : undefined;
   const names = toNames(call?.callee ?? node);
   const types = call?.typeArguments?.params.map((each) => readType(each, scope)) ?? [];
-  if (names.at(-1) === "collection") {
+  if (names.at(-1) === kind) {
     if (types[0]) return { key: types[1] ?? "string", value: types[0] };
     // A collection with a schema is only named, because the trial checks its entries.
     return call?.arguments.length ? { key: UNKNOWN, value: UNKNOWN } : undefined;
   }
   const declared = findDeclaration(names, false, scope);
-  if (declared !== undefined) return readCollection(...declared, types);
-  return call?.callee.type === "MemberExpression" ? readCollection(call.callee.object, scope) : undefined;
+  if (declared !== undefined) return readPart(kind, ...declared, types);
+  return call?.callee.type === "MemberExpression" ? readPart(kind, call.callee.object, scope) : undefined;
 }
 
 function bindParameters(
@@ -132,7 +174,8 @@ function findImported(
 
 /** Reads a type, or the type that a schema or a constant describes. */
 function readType(node: Node | null | undefined, scope: Scope, given: readonly StoredType[] = []): StoredType {
-  if (!node || scope.budget.nodes-- <= 0) return UNKNOWN;
+  if (!node || scope.budget.nodes-- <= 0 || (scope.isExact && mayHideMembers(node, scope))) return UNKNOWN;
+  const { isExact } = scope;
   const read = (child: Node | null | undefined): StoredType => readType(child, scope);
   const typeArguments = ("typeArguments" in node && node.typeArguments?.params.map(read)) || [];
   const follow = (found: [Node, Scope] | undefined) => found && readType(...found, typeArguments);
@@ -143,7 +186,10 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
     case "TSInterfaceDeclaration": {
       const bound = bindParameters(node.typeParameters, given, scope);
       const parts = "body" in node ? [...node.extends, ...node.body.body] : [node.typeAnnotation];
-      return merge(parts.map((each) => readType(each, bound)));
+      return merge(
+        parts.map((each) => readType(each, bound)),
+        isExact,
+      );
     }
     case "TSTypeReference":
     case "TSInterfaceHeritage": {
@@ -152,18 +198,21 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
       // Each use of a parameter repeats the members of its argument.
       if (parameter !== undefined) scope.budget.nodes -= JSON.stringify(parameter).split(/[:,]/).length;
       const own = parameter ?? follow(findDeclaration(names, true, scope));
-      return own ?? applyOperator(names.at(-1), typeArguments) ?? UNKNOWN;
+      return own ?? applyOperator(names.at(-1), typeArguments, isExact) ?? UNKNOWN;
     }
     case "TSEnumDeclaration":
       return readEnum(node.body.members.map(({ initializer }) => initializer && read(initializer)));
     case "TSImportType":
       return follow(findImported(node.source.value, toNames(node.qualifier), true, scope)) ?? UNKNOWN;
     case "TSTypeLiteral":
-      return merge(node.members.map(read));
+      return merge(node.members.map(read), isExact);
     case "ObjectExpression":
-      return merge(node.properties.map((each) => read("argument" in each ? each.argument : each)));
+      return merge(
+        node.properties.map((each) => read("argument" in each ? each.argument : each)),
+        isExact,
+      );
     case "TSIntersectionType":
-      return merge(node.types.map(read));
+      return merge(node.types.map(read), isExact);
     case "TSUnionType":
       return unite(node.types.map(read));
     case "TSPropertySignature":
@@ -187,7 +236,7 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
       return node.optional ? toOptional(read(node.elementType)) : read(node.elementType);
     case "TSIndexedAccessType": {
       const [type, index] = [read(node.objectType), read(node.indexType)];
-      const values = listValues(index === "number" ? type : (applyOperator("pick", [type, index]) ?? UNKNOWN));
+      const values = listValues(index === "number" ? type : (applyOperator("pick", [type, index], isExact) ?? UNKNOWN));
       return values.length > 0 ? unite(values) : UNKNOWN;
     }
     case "TSTypeOperator":
@@ -216,12 +265,25 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
       const isMethod = receiver !== undefined && (receiver !== UNKNOWN || names[0] === "");
       const operands = [...(isMethod ? [receiver] : []), ...node.arguments.map(read)];
       if (isMethod && names.at(-1) === "pipe") operands.shift();
-      // Any other method of a schema, such as `max`, keeps its type.
-      return readValue(callee) ?? applyOperator(names.at(-1), operands) ?? receiver ?? UNKNOWN;
+      // Any other method of a schema, such as `max`, mostly keeps its type.
+      return readValue(callee) ?? applyOperator(names.at(-1), operands, isExact) ?? ((!isExact && receiver) || UNKNOWN);
     }
     default:
       return /^TS(String|Number|Boolean|Null|Undefined)Keyword$/.exec(node.type)?.[1]?.toLowerCase() ?? UNKNOWN;
   }
+}
+
+/** Whether a declaration or an expression can have more members than {@link readType} finds in it. */
+function mayHideMembers(node: Node, { source }: Scope): boolean {
+  if (node.type === "TSAsExpression")
+    return toNames("typeName" in node.typeAnnotation ? node.typeAnnotation.typeName : null)[0] !== "const";
+  if (node.type === "VariableDeclarator")
+    return Boolean(node.id.typeAnnotation ?? (node.init?.type === "ArrowFunctionExpression" && node.init.returnType));
+  if (node.type !== "TSInterfaceDeclaration") return false;
+  // Interfaces of one name are merged.
+  return (source.program?.body ?? [])
+    .map((statement) => ("declaration" in statement && statement.declaration) || statement)
+    .some((each) => each !== node && each.type === node.type && each.id.name === node.id.name);
 }
 
 /** Unites the values of an enum, in which a member without a value counts on from the one before it. */
@@ -232,9 +294,14 @@ function readEnum(given: readonly (StoredType | null)[]): StoredType {
 }
 
 /** Applies a generic type of TypeScript, or a function of Zod or Valibot, which mostly have the same names. */
-function applyOperator(name: string | undefined, operands: readonly StoredType[]): StoredType | undefined {
+function applyOperator(
+  name: string | undefined,
+  operands: readonly StoredType[],
+  isExact: boolean,
+): StoredType | undefined {
   const [first = UNKNOWN, second = UNKNOWN] = operands;
   const is = (names: string): boolean => names.split(" ").includes(name?.toLowerCase() ?? "");
+  if (isExact && (is("looseobject pipe") || (is("pick") && [second].flat().includes(UNKNOWN)))) return UNKNOWN;
   if (is("infer output inferoutput readonly object strictobject looseobject tuple literal pipe")) return first;
   if (is("string email uuid url hex base64 date datetime")) return "string";
   if (is("number int int32 uint32")) return "number";
@@ -247,7 +314,7 @@ function applyOperator(name: string | undefined, operands: readonly StoredType[]
   if (is("or")) return unite(operands);
   if (is("enum picklist union")) return unite(listValues(first));
   if (is("discriminatedunion variant")) return unite(listValues(second));
-  if (is("extend safeextend merge and")) return merge(operands);
+  if (is("extend safeextend merge and")) return merge(operands, isExact);
   if (is("transform required keyof unwrap")) return UNKNOWN;
   if (!is("partial pick omit")) return undefined;
   if (!isMembers(first) || (second === UNKNOWN) !== is("partial")) return UNKNOWN;
@@ -277,11 +344,12 @@ function unite(types: readonly StoredType[]): StoredType {
   return distinct.length === 1 ? (distinct[0] as StoredType) : distinct;
 }
 
-/** Intersects types. An unknown part adds no members, and a primitive type loses its brand. */
-function merge(types: readonly StoredType[]): StoredType {
+/** Intersects types. Unless `isExact`, an unknown part adds no members, and a primitive type loses its brand. */
+function merge(types: readonly StoredType[], isExact: boolean): StoredType {
+  if (isExact && types.includes(UNKNOWN)) return UNKNOWN;
   const known = types.filter((each) => each !== UNKNOWN);
   const [other, ...more] = known.filter((each) => !isMembers(each));
   if (more.length > 0 || known.length === 0) return UNKNOWN;
-  if (Array.isArray(other)) return unite(other.map((each) => merge(known.with(known.indexOf(other), each))));
+  if (Array.isArray(other)) return unite(other.map((each) => merge(known.with(known.indexOf(other), each), isExact)));
   return other ?? toMembers(known.filter(isMembers).flatMap((each) => Object.entries(each)));
 }
