@@ -79,6 +79,8 @@ const ACCOUNT_CODES = {
   WRONG_DISCLOSURE: "The value and the salt are not those behind the hash of the sealed value.",
   APPROVALS_MISSING: "An operation has called another that needs more approvals than the calling operation has.",
   ALREADY_APPROVED: "This account or its organisation has already approved the request.",
+  UNCONFIRMED:
+    "One administrator would supply two approvals. The message names the call by which another confirms the account.",
   ONLY_DRY_RUN: "`previewRequest` was submitted. It works only in a dry run.",
   NO_APPROVAL: "The account has no approval of this request to withdraw.",
   TOO_MANY_REQUESTS: "The requester or its organisation is at a limit of waiting requests.",

@@ -134,8 +134,8 @@ async function createMember(options: ConsortiumOptions, index: number, run: Comm
 }
 
 /** Reads an administrator key of the founding member whose node directory is `dir`. */
-export function readAdminKey(dir: string): NodeKey {
-  return readKey(join(dir, "..", "ann.key"));
+export function readAdminKey(dir: string, name: "ann" | "bob" = "ann"): NodeKey {
+  return readKey(join(dir, "..", `${name}.key`));
 }
 
 export function readKey(file: string): NodeKey {

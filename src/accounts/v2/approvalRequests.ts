@@ -18,9 +18,11 @@ import {
   requireKnownOrganisation,
 } from "./members.ts";
 import { isPartyMember, countApprovals, indexParties, countPossibleApprovals } from "./approvalParties.ts";
+import { findSharedAdmin } from "./confirmations.ts";
 import {
   type Account,
   ANY_PARTY,
+  type Approver,
   type Caller,
   type EndedRequest,
   type Ending,
@@ -178,7 +180,10 @@ export function listValidApprovals(request: OpenRequest, parties: readonly Named
   for (let i = 0; i < request.approvals.length; i++) {
     const signer = request.approvals[i]!;
     const roles = findLeft(signer).length > 0 && findValidRoles(signer, findNamed(signer), state);
-    if (roles) valid.push({ ...signer, roles });
+    if (!roles) continue;
+    // A confirmation also counts for earlier approvals. A later grant does not, because they lack its role.
+    if (signer.unconfirmed === undefined) valid.push({ ...signer, roles });
+    else valid.push({ ...signer, roles, unconfirmed: getAccount(state, signer.name).unconfirmed ?? [] });
   }
   return valid;
 }
@@ -190,10 +195,15 @@ export function isSecondLogin({ loginService, organisation }: Caller, approvals:
 
 /** Whether an account's approval would raise the number of approvals that count. */
 export function isApprovalNeeded(
-  caller: Caller,
+  caller: Approver,
   parties: readonly NamedParty[],
-  approvals: readonly Caller[],
+  approvals: readonly Approver[],
 ): boolean {
+  return hasFreePlace(caller, parties, approvals) && findSharedAdmin(caller, parties, approvals) === undefined;
+}
+
+/** Whether a request needs an account's approval, provided that all accounts are confirmed. */
+export function hasFreePlace(caller: Caller, parties: readonly NamedParty[], approvals: readonly Caller[]): boolean {
   for (let i = 0; i < approvals.length; i++) if (approvals[i]!.name === caller.name) return false;
   if (isSecondLogin(caller, approvals)) return false;
   return countApprovals(parties, [...approvals, caller]) > countApprovals(parties, approvals);
@@ -355,6 +365,7 @@ export function changeAccount(
   const before = getAccount(state, name);
   // A change by an administrator ends the account's logins. Otherwise the next login would return roles to a lost key.
   const after = { ...before, ...(before.logins && { logins: [] }), ...change };
+  if (what === "removed") delete after.unconfirmed;
   const demotion = findDemotion(before, after.roles);
   state.namedAccounts.set(name, { ...after, ...demotion });
   state.accountChanged({ account: name, what });

@@ -19,12 +19,14 @@ import {
   listValidApprovals,
   endIfExpiredOrVoid,
   type FindObstacle,
+  hasFreePlace,
   isApprovalNeeded,
   isSecondLogin,
   PAGE_SIZE,
   listRemainingParties,
   requireWaitingRequest,
 } from "./approvalRequests.ts";
+import { failUnconfirmed, findSharedAdmin, type SharedAdmin } from "./confirmations.ts";
 import {
   type AccountParts,
   INBOX_PARTS,
@@ -132,16 +134,21 @@ function previewRequest(id: string, state: State, context: CallContext): Approva
   const isComplete = (): boolean => countApprovals(parties, approvals) >= request.needed;
   const author = requireSigner(state, context);
   if (isApprovalNeeded(author, parties, approvals)) approvals.push(author);
+  let unconfirmed: SharedAdmin | undefined;
   for (const party of parties) {
     // Try at most `needed` accounts per party. That suffices even if some already count for another party.
     const tried = new Set<string>();
     for (const signer of listSignersInParty(party, state)) {
       if (isComplete()) break;
       if (isSecondLogin(signer, approvals)) continue;
+      const shared = findSharedAdmin(signer, parties, approvals);
+      if (shared && hasFreePlace(signer, parties, approvals)) unconfirmed ??= shared;
+      if (shared) continue;
       if (tried.add(signer.name).size > request.needed) break;
       if (isApprovalNeeded(signer, parties, approvals)) approvals.push(signer);
     }
   }
+  if (!isComplete() && unconfirmed) failUnconfirmed(unconfirmed, state);
   if (!isComplete()) failOperation("APPROVALS_MISSING", "the parties have too few accounts that could approve");
   return runWithApprovals(id, request, approvals, state, context);
 }

@@ -22,6 +22,7 @@ export {
   type Policy,
   type Voided,
 } from "./guards.ts";
+export type { ConfirmationNotice } from "./confirmations.ts";
 export type { ApprovalOutcome, InboxOperations } from "./inbox.ts";
 export type { LoginOperations } from "./logins.ts";
 export type { Founding } from "./members.ts";
@@ -34,6 +35,7 @@ export type {
   AccountFailure,
   AccountParts,
   Caller,
+  Grant,
   LoginFailure,
   LoginService,
   Organisation,

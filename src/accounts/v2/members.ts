@@ -45,9 +45,12 @@ export function findSigner(state: View, key: string, now?: Clock): Signer | unde
     return now && account.logins?.some((each) => each.key === key && now.time < each.expiresAt)
       ? findLoginSigner(state, name, account, key)
       : undefined;
-  const { organisation, demotions = 0 } = account;
+  const { organisation, demotions = 0, unconfirmed } = account;
   if (!contains(state.organisations, organisation)) return undefined;
-  return { name, organisation, roles: unshare(account.roles), key, demotions };
+  const roles = unshare(account.roles);
+  return unconfirmed
+    ? { name, organisation, roles, key, demotions, unconfirmed }
+    : { name, organisation, roles, key, demotions };
 }
 
 /** Returns the signer of a login, expired or not; undefined if its account or its service has ended. */

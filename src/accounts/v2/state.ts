@@ -53,6 +53,7 @@ export const FAILURES = [
   "TOO_MANY_KEYS",
   "TOO_MANY_ORGANISATIONS",
   "TOO_MANY_REQUESTS",
+  "UNCONFIRMED",
   "WRONG_DISCLOSURE",
   "WRONG_SEAL",
 ] as const;
@@ -85,7 +86,17 @@ export interface LoginService {
   readonly lostRoles?: Readonly<Record<string, number>>;
 }
 
+/** An account or a role that one administrator has given alone. */
+export interface Grant {
+  /** The account of that administrator. */
+  readonly by: string;
+  /** Absent if the administrator has added the account itself. */
+  readonly role?: string;
+}
+
 export interface Account<Role extends string = string> extends Account1<Role> {
+  /** The grants that no second administrator has confirmed; absent for none. In approvals, they count as their authors. */
+  readonly unconfirmed?: readonly Grant[];
   /** Number of times that the account has lost roles; absent for none. */
   readonly demotions?: number;
   /** Every role that the account has ever lost, with the value of `demotions` after the last loss of that role. */
@@ -125,8 +136,11 @@ export interface Terms {
   readonly needed: number;
 }
 
+/** An account that gives an approval, or could give one. */
+export type Approver = Caller & Pick<Account, "unconfirmed">;
+
 /** An account's name, roles and key at the time when it approved or declined a request. */
-export interface Signer extends Caller {
+export interface Signer extends Approver {
   readonly key: string;
   readonly demotions: number;
   readonly serviceDemotions?: number;

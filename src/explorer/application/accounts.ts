@@ -30,6 +30,7 @@ interface Account {
   readonly roles: readonly string[];
   readonly keys: readonly string[];
   readonly active: boolean;
+  readonly unconfirmed?: readonly { readonly by: string }[];
   readonly logins?: readonly { readonly key: string }[];
 }
 
@@ -95,10 +96,17 @@ async function renderCollectionList(
   return [all, foot];
 }
 
-function renderRoles({ active, roles }: Account): HTMLElement {
-  return active
-    ? renderUntrustedName(roles.join(", ") || "none")
-    : createElement("span", "warn", "none: the account was removed");
+function renderRoles({ active, roles, unconfirmed }: Account): HTMLElement {
+  if (!active) return createElement("span", "warn", "none: the account was removed");
+  const list = renderUntrustedName(roles.join(", ") || "none");
+  if (unconfirmed === undefined) return list;
+  const admins = renderUntrustedName([...new Set(unconfirmed.map(({ by }) => by))].join(", "));
+  return createElement(
+    "span",
+    "",
+    list,
+    createElement("span", "faint", " (not confirmed: given by ", admins, " alone)"),
+  );
 }
 
 async function renderOrganisationView(organisation: string): Promise<View> {

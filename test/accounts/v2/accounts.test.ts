@@ -428,7 +428,7 @@ describe("the upgrade from version 1", () => {
 // Version 2 executes the blocks of users' chains. If a figure changes after its release, make a version 3 instead.
 it.each([
   [8, "eb2c9686ad36b4e3"],
-  [9, "b2969cf9de8c4acf"],
+  [9, "f470fed34c60fb59"],
 ])(
   "Under rules %i, version 2 of accounts gives the same results, events and entries in every release",
   (rules, figure) => {

@@ -15,7 +15,10 @@ const failure = (code: string) => expect.objectContaining({ code }) as Error;
 
 function begin(application = defineOffice(true)) {
   const chain = testChain(application, { initialState, trusted: true, transactionBytes: 200_000 });
-  for (const name of ["ann", "bob", "eve"]) chain.as("north1").addAccount({ name, roles: ["clerk"], key: keyOf(name) });
+  for (const name of ["ann", "bob", "eve"]) {
+    chain.as("north1").addAccount({ name, roles: ["clerk"], key: keyOf(name) });
+    chain.as("north2").confirmRoles({ account: `north/${name}`, roles: ["clerk"] });
+  }
   return chain;
 }
 type Chain = ReturnType<typeof begin>;

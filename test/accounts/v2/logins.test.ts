@@ -103,7 +103,7 @@ test("Logins of two organisations can agree, but one key serves only one of them
 test("A preview takes one login, and passes over the others", () => {
   const { chain, ask, logIn } = begin();
   for (const person of ["eve", "fay", "gus"]) logIn(person);
-  chain.as("north1").addAccount({ name: "zoe", roles: ["clerk"], key: keyOf("zoe") });
+  chain.as("north2").addAccount({ name: "zoe", roles: ["clerk"], key: keyOf("zoe") });
   const request = ask("north1", [{}, { role: "clerk", count: 2 }]);
   expect(chain.dryRun({ previewRequest: { request } }, "north1").result).toMatchObject({
     approvedBy: ["north/one", expect.stringMatching(/[0-9a-f]{32}/), "north/zoe"],

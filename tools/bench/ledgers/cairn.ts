@@ -103,7 +103,11 @@ async function connectClerkClient(
   const key = readKey(keyFile);
   const [admin, clerk] = [signAs(readAdminKey(node.node.dir)), signAs(key)];
   const options = { timeoutMs: TIMEOUT_MS };
-  await admin.submit.addAccount({ name: "clerk", roles: ["clerk"], key: key.publicKey }, options);
+  // The other administrator adds the clerk, so that the clerk and `admin` count as two approvals.
+  await signAs(readAdminKey(node.node.dir, "bob")).submit.addAccount(
+    { name: "clerk", roles: ["clerk"], key: key.publicKey },
+    options,
+  );
   return {
     servers: [node],
     submit: async (name, input) => {
