@@ -12,7 +12,7 @@ export type EntryCheck = AnswerOf<typeof entryCheckSchema>;
 export type Misfits = AnswerOf<typeof misfitsSchema>;
 export type ChangedEntry = AnswerOf<typeof changedEntrySchema>;
 export type FieldChange = AnswerOf<typeof fieldChangeSchema>;
-export type VanishedField = AnswerOf<typeof vanishedFieldSchema>;
+export type Loss = AnswerOf<typeof lossSchema>;
 export type TrialProgress = AnswerOf<typeof progressSchema>;
 export type TrialStep = Omit<TrialProgress, "application" | "code">;
 
@@ -89,11 +89,13 @@ const entryCheckSchema = z.object({
   collections: z
     .array(z.object({ name: z.string(), entries: count, schema: z.boolean(), indexes: z.array(z.string()) }))
     .describe("the collections whose entries were all checked, and against what"),
-  withoutSchema: z.array(z.string()).describe("the collections that have entries, but no schema to check them"),
+  withoutSchema: z
+    .array(z.string())
+    .describe("the application's own collections that have entries, but no schema to check them"),
   unchecked: z.array(z.string()).describe("what else was left out, and why"),
   misfits: misfitsSchema.describe("the faults that make the trial fail"),
   earlierMisfits: misfitsSchema.describe("the faults that the code in force has, too"),
-  tolerated: misfitsSchema.optional().describe("the faults by schemas of Zod 3.23 or older, which fail no trial"),
+  tolerated: misfitsSchema.optional().describe("only from release 0.8.0: the faults by schemas of Zod 3.23 or older"),
   newerFields: misfitsSchema
     .optional()
     .describe("when the chain goes back to earlier code: entries with fields that it lacks"),
@@ -113,6 +115,13 @@ const vanishedFieldSchema = z.object({
   key: z.unknown().describe("of the first one"),
 });
 
+const lossSchema = z.object({
+  kind: z.string().describe("fields, entries, history, requests, calls or roles"),
+  name: z.string().describe("as the option loses of upgradeFrom lists it"),
+  isDeclared: z.boolean().describe("false: propose and approve refuse the code"),
+  text: z.string().describe("says what is lost"),
+});
+
 const changedEntrySchema = z.object({
   collection: z.string(),
   key: z.unknown(),
@@ -123,7 +132,7 @@ const changedEntrySchema = z.object({
 
 const trialSchema = z.object({
   application: count.describe("the version that was tried"),
-  works: z.boolean(),
+  works: z.boolean().describe("whether the migration ends, and all entries fit. Other fields can still show harm"),
   because: z.string().optional().describe("why it does not work"),
   unfit: z.boolean().optional().describe("true: the sandbox of the newest rules refuses something in the code"),
   height: height.optional().describe("height of the state that was migrated"),
@@ -146,8 +155,13 @@ const trialSchema = z.object({
     .describe("true: it would convert entries twice, write them in two ways, or misread entries or an index"),
   entryCheck: entryCheckSchema.optional().describe("the check of all entries after the migration"),
   changedEntries: z.array(changedEntrySchema).optional().describe("the first few entries that the migration changes"),
-  vanishedFields: z.array(vanishedFieldSchema).optional().describe("the fields that the migration takes from entries"),
-  revisited: misfitsSchema.optional().describe("entries that a loop of the migration adds, and then meets"),
+  vanishedFields: z
+    .array(vanishedFieldSchema)
+    .optional()
+    .describe("only from release 0.8.0: the fields that the migration takes from entries"),
+  losses: z.array(lossSchema).optional().describe("the stored data and the waiting work that the upgrade loses"),
+  beginsVersion: z.boolean().optional().describe("whether the code brings a new version, which can declare losses"),
+  revisited: misfitsSchema.optional().describe("entries that a loop of the migration adds, and then converts again"),
   doubtsCodeInForce: z
     .boolean()
     .optional()
@@ -192,7 +206,7 @@ export const tryUpgradeRoute = route({
   description:
     "The chain does not change. The trial runs in a thread, and checks all entries. One runs at a time; " +
     "concurrent requests for the same version share its result, so repeat a request that has timed out. " +
-    "A trial ends if no request has waited for it for 10 s, or if it makes no progress for 4 minutes.",
+    "A trial ends if no request has waited for it for 10 s, or if it makes no progress for 4 minutes, and then fails.",
   query: z.strictObject({
     application: wholeNumber(1, VERSION_MAX)
       .optional()

@@ -10,6 +10,17 @@ const LIBRARY_COLLECTIONS = [
   [...ACCOUNTS_2, "keptRequests"],
   ["documentRecords", "documentChanges", "documentCounters", "documentNodes"],
 ];
+/** The events of Cairn's libraries, by a collection that comes with them. */
+const LIBRARY_EVENTS = {
+  namedAccounts: ["accountChanged", "approvalGiven"],
+  operationRequests: ["organisationChanged", "requestEnded"],
+  documentRecords: ["documentChanged"],
+};
+
+export function listLibraryEvents(collections: readonly string[]): string[] {
+  const { internal } = splitCollections(collections);
+  return Object.entries(LIBRARY_EVENTS).flatMap(([name, events]) => (internal.includes(name) ? events : []));
+}
 
 /**
  * Separates an application's own collections from those of Cairn's libraries. Packed code does not say who declared a

@@ -18,6 +18,9 @@ import { APPLICATION_NAMES } from "../runtime/loading/applicationByName.ts";
 import { loadPackedApplication, resolveSource } from "../runtime/loading/loadApplication.ts";
 import { getRulesNeeded, isPackedFile, type Packed, readPacked } from "../runtime/loading/packedFile.ts";
 import { explainPackFailure, packIsolated } from "../runtime/packing/packIsolated.ts";
+import { checkEntries } from "../storage/entries/entryCheck.ts";
+import { listCollectionsWithSchemas } from "../storage/entries/entryQueries.ts";
+import { describeMisfits } from "../storage/entries/misfits.ts";
 import { toPrintable } from "../system/displayText.ts";
 import { Failure } from "../system/failure.ts";
 import { FILE_MODES } from "../system/ownership.ts";
@@ -52,7 +55,7 @@ export interface FoundingPlan extends Omit<ChainPlan, "stateFile" | "initialStat
 export interface StateObserver {
   /** Is called before the application gets a chunk. */
   onChunk(chunk: StateChunk, state: StateView): void;
-  onFilled(application: Application, state: StateView): void;
+  onChecked(collection: string, done: number): void;
   onWritten(bytes: number): void;
 }
 
@@ -61,6 +64,9 @@ export type NewChain = Pick<NewNode, "genesis" | "firstState" | "firstCode" | "i
 
 export const USE_JSONL_HINT =
   "cut it into the lines of a .jsonl file, each of which the application takes as an initial state";
+
+/** Number of the unfit entries that a refusal names. */
+const NAMED_MISFITS_MAX = 100;
 
 const TRUST_OPTION = "--trusted (in a program: isTrusted)";
 
@@ -100,7 +106,14 @@ export function foundChain(
   const application = chosen.value?.application ?? createKvApplication();
   if (isInline) {
     const record = createInitialVoteRecord(genesis.value, application);
-    return record.ok ? ok({ ...chain, genesis: genesis.value }) : record;
+    if (!record.ok) return record;
+    if (!isDevelopment && listCollectionsWithSchemas(application).length > 0) {
+      using entries = new GenesisStateBuilder();
+      application.initialize(genesis.value.application.initialState, entries, application.version, rules);
+      const misfits = findMisfits(application, entries, rules, observer);
+      if (misfits) return err(misfits);
+    }
+    return ok({ ...chain, genesis: genesis.value });
   }
   if (application.unfit !== undefined) return refuseCode(application.unfit);
   const written = writeStateFile(state, { application, packed: chain.firstCode, rules }, stateFile, observer);
@@ -185,7 +198,8 @@ function writeStateFile(
       writer.initialize(chunk.value, state, writer.version, rules);
     }
     if (place === undefined) return refuse("INITIAL_STATE_INVALID", `${given.name} has no entries; leave it out`);
-    observer?.onFilled(application, state);
+    const misfits = findMisfits(application, state, rules, observer);
+    if (misfits) return err(misfits);
     return ok(state.write(file, FILE_MODES.ownerOnly, (bytes) => observer?.onWritten(bytes)));
   } catch (error) {
     if (error instanceof Failure) throw error;
@@ -200,6 +214,27 @@ function writeStateFile(
     const remedy = given.kind === "whole" ? USE_JSONL_HINT : "make the line shorter";
     return refuse("INITIAL_STATE_INVALID", `${place}: ${why}${isTooLarge ? `; ${remedy}` : ""}`);
   }
+}
+
+/** Checks an initial state as the trial of an upgrade checks a stored one. */
+function findMisfits(
+  application: Application,
+  state: StateView,
+  rules: number,
+  observer: StateObserver | undefined,
+): DirectoryError | undefined {
+  if (listCollectionsWithSchemas(application).length === 0) return undefined;
+  const time = Date.now();
+  const context = { height: 0, time, now: time, version: application.version, rules };
+  const onChecked = (collection: string, done: number) => observer?.onChecked(collection, done);
+  const { misfits } = checkEntries({ application, state, context }, () => undefined, { onChecked, listsAll: true });
+  if (misfits.count === 0) return undefined;
+  const named = describeMisfits({ ...misfits, examples: misfits.examples.slice(0, NAMED_MISFITS_MAX) });
+  const remedy = "Correct these entries, or let the schema accept them";
+  return {
+    code: "INITIAL_STATE_INVALID",
+    messages: [`the initial state does not fit the application:${named}`, remedy],
+  };
 }
 
 /** Founds a chain, and lets `createNodes` copy its initial data from a temporary file. */

@@ -4,7 +4,7 @@ import type { ApplicationDescription } from "../../chain/execution/application.t
 import { CALL_RECORD_RULES } from "../../chain/versions.ts";
 import type { ProducerDifference } from "../../chain/producers/producerDifference.ts";
 import { toHistoryName } from "../application/history/entryVersions.ts";
-import { splitCollections } from "../application/libraryCollections.ts";
+import { listLibraryEvents, splitCollections } from "../application/libraryCollections.ts";
 import { loadPackedApplication } from "../runtime/loading/loadApplication.ts";
 import type { Packed } from "../runtime/loading/packedFile.ts";
 import { findCode } from "../directory/codeFiles.ts";
@@ -212,8 +212,10 @@ function listGaps(
   );
   if (inputs.length > 0) gaps.push(`the inputs of ${inputs.join(", ")}, whose schemas give no JSON Schema`);
   const [old, next] = [before.events ?? {}, after.events ?? {}];
+  const ofLibraries = listLibraryEvents(listKept("collections"));
   const events = Object.keys(next).filter(
-    (name) => Object.hasOwn(old, name) && !(isDescribed(old[name]) && isDescribed(next[name])),
+    (name) =>
+      !ofLibraries.includes(name) && Object.hasOwn(old, name) && !(isDescribed(old[name]) && isDescribed(next[name])),
   );
   if (events.length > 0)
     gaps.push(`the data of the events ${events.join(", ")}, whose declarations give no JSON Schema`);

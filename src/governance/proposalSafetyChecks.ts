@@ -42,6 +42,8 @@ export interface CheckOptions {
   readonly proxy?: ProxyOptions | undefined;
   /** Skips the checks that new producers are reachable and can vote. */
   readonly force?: boolean | undefined;
+  /** Whether a trial refuses the code for what it could not check. */
+  readonly strict?: boolean | undefined;
 }
 
 /**
@@ -68,7 +70,7 @@ export async function* findSafetyConcerns(
   const bringsCode = (proposal.code ?? proposal.applicationVersion) !== undefined;
   if (bringsCode && migration !== undefined && migration.version !== now.skippedVersion)
     yield { code: "MIGRATION_UNFINISHED", migration };
-  yield* findUpgradeTrialConcerns(proposal, options.triers);
+  yield* findUpgradeTrialConcerns(proposal, options.triers, options.strict);
 
   const statuses = await queryAllNodes(clients, (each, limit) => each.status(limit));
   const ownStatuses = new Map(statuses.map((each) => [each.node.key, each.consensus.status]));

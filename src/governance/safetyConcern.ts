@@ -2,7 +2,7 @@
 import type { EngineName } from "../../chain/genesis.ts";
 import type { ProducerEntry } from "../../chain/producers/producerChange.ts";
 import type { Versions } from "../../chain/versions.ts";
-import type { CheckedCalls, UpgradeTrial } from "../api/upgrade.ts";
+import type { UpgradeTrial } from "../api/upgrade.ts";
 import type { NodeStatus } from "../client/responseGuards.ts";
 
 export type Migration = NonNullable<NodeStatus["migration"]>;
@@ -22,13 +22,7 @@ export type Concern =
   /** Fewer producers than a quorum would have the proposed code, even after the missing approvals. */
   | { readonly code: "CODE_LACKS_QUORUM"; readonly needed: number; readonly have: number }
   | { readonly code: "MIGRATION_UNFINISHED"; readonly migration: Migration }
-  | { readonly code: "NOT_TRIED"; readonly node: string; readonly why: string }
-  | { readonly code: "TRIAL_FAILED"; readonly trials: readonly NodeTrialResult[] }
-  | { readonly code: "MIGRATION_BLOCKS"; readonly node: string; readonly stepMs: number }
-  /** The code would end waiting requests, calls or jobs, or run them with another input. */
-  | { readonly code: "WAITING_WORK_AFFECTED"; readonly trials: readonly NodeTrialResult[] }
-  | { readonly code: "RETRIES_REFUSED"; readonly calls: CheckedCalls }
-  | { readonly code: "TRIED"; readonly trials: readonly NodeTrialResult[] }
+  | ({ readonly code: "TRIAL_FAILED" | "TRIED" } & JudgedTrials)
   | { readonly code: "NO_QUORUM"; readonly faults: readonly string[] }
   | { readonly code: "PRODUCERS_ABSENT"; readonly faults: readonly string[] }
   /** New producers were not found, but the check ran at a site that cannot reach every node. */
@@ -52,11 +46,7 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   CODE_NOT_INSTALLED: "notice",
   CODE_LACKS_QUORUM: "notice",
   MIGRATION_UNFINISHED: "notice",
-  NOT_TRIED: "notice",
   TRIAL_FAILED: "unsafe",
-  MIGRATION_BLOCKS: "notice",
-  WAITING_WORK_AFFECTED: "unsafe",
-  RETRIES_REFUSED: "notice",
   TRIED: "notice",
   NO_QUORUM: "unsafe",
   PRODUCERS_ABSENT: "unsafe",
@@ -90,6 +80,18 @@ export interface NodeTrialResult {
   readonly node: string;
   readonly trial?: UpgradeTrial;
   readonly untried?: string;
+}
+
+export type TrialFinding =
+  | { readonly kind: "harm"; readonly text: string; readonly remedy: string }
+  | { readonly kind: "unchecked"; readonly text: string };
+
+interface JudgedTrials {
+  /** The tried code, such as "version 2 of the application". */
+  readonly subject: string;
+  readonly trials: readonly NodeTrialResult[];
+  /** The findings that refuse the code for `TRIAL_FAILED`, and the others for `TRIED`. */
+  readonly findings: readonly TrialFinding[];
 }
 
 /** A connected node that is not admitted, and would be disconnected if the chain became private. */

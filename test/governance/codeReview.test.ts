@@ -53,7 +53,10 @@ test("A signer whose directory has only the genesis gets the verdict of the serv
 
   const offline = await sign("approve proposal.json --out signed.json --application renamed.cairn", "safe", "");
   expect(offline.out).toContain("not compared: anything, because safe lacks the code in force");
-  expect(offline.err).toContain("has not tried the proposed code: no node of the chain answers");
+  expect(offline).toMatchObject({
+    status: 1,
+    err: expect.stringContaining("has not tried the proposed code: no node of the chain answers"),
+  });
 
   const online = await sign("approve proposal.json --force --json", "laptop2");
   expect(JSON.parse(online.out)).toMatchObject({ trials: [{ node: "node0", trial: { works: true } }] });

@@ -90,13 +90,35 @@ export type Changes<Old, New> = { readonly [N in ChangedNames<Old, New>]: Change
   readonly [N in Exclude<keyof Old, ChangedNames<Old, New>>]?: Change<Old[N], PartOf<New, N>>;
 } & { readonly [N in Exclude<keyof New, keyof Old>]?: "empty" };
 
-export interface UpgradeOptions<Old, New> {
+type NamesOf<P, Kind> = { [N in keyof P & string]: P[N] extends { readonly kind: Kind } ? N : never }[keyof P & string];
+
+/** The stored data that an upgrade loses on purpose. The trial refuses any other loss, and prints its declaration. */
+export interface Losses<Old, Operation extends string = string> {
+  /** Fields whose values are dropped or overwritten, such as `"payees.iban"` or `"bills.lines.*.note"`. */
+  readonly fields?: readonly `${NamesOf<Old, "collection">}${"" | `.${string}`}`[];
+  /** Collections of which entries are deleted, merged, or left behind by `"removed"`. */
+  readonly entries?: readonly NamesOf<Old, "collection">[];
+  /** Versioned collections whose earlier values cannot be read afterwards. */
+  readonly history?: readonly NamesOf<Old, "collection">[];
+  /** Operations whose waiting requests end, or run with another input. */
+  readonly requests?: readonly Operation[];
+  /** Operations and jobs whose waiting or failed calls cannot run, or run with another input. */
+  readonly calls?: readonly (Operation | NamesOf<Old, "job">)[];
+  /** Roles that accounts still hold, and that the new version does not declare. */
+  readonly roles?: readonly string[];
+}
+
+export type LossKind = keyof Losses<unknown>;
+
+export interface UpgradeOptions<Old, New, Operation extends string = string> {
   /** Number of the version. Default: the previous version plus 1. */
   readonly version?: number;
   /** Changes keys, or moves entries between collections. Writes wait for this generator, which yields after each entry. */
   readonly migrate?: Extract<Migration<Old, Merged<Old, New>>, (state: never) => unknown>;
   /** Converts the earlier values of `versioned()` collections that `migrate` changes. */
   readonly history?: ValueConverters<Old, New>;
+  /** Declares the intended losses of this upgrade, so that its signers see them. */
+  readonly loses?: Losses<Old, Operation>;
 }
 
 /** Has `true` if some `Old` is a `New`. Which values are stored, only the data can tell. */

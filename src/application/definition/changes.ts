@@ -14,6 +14,15 @@ export function listRemovedCollections(parts: Parts): string[] {
   return Object.entries(parts).flatMap(([name, part]) => ("isRemoved" in part ? name : []));
 }
 
+/** Lists the names in the option `loses`. Throws a TypeError if it has another shape. */
+export function listDeclaredLosses(loses: object): { readonly kind: string; readonly name: string }[] {
+  return Object.entries(loses).flatMap(([kind, names]: [string, unknown]) => {
+    if (!Array.isArray(names) || names.some((name) => typeof name !== "string"))
+      throw new TypeError('upgradeFrom, loses: it has lists of names, as in { fields: ["payees.iban"] }');
+    return names.map((name: string) => ({ kind, name }));
+  });
+}
+
 interface ResolvedChanges {
   /** The new version's parts with the retained collections, and with the conversions of the jobs' totals. */
   readonly parts: Parts;

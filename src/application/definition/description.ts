@@ -55,6 +55,9 @@ export function describeApplication(definition: VersionDefinition, version: numb
   const removed = earlier === undefined ? listRemovedCollections(definition.parts) : (earlier.removed ?? []);
   const versionedNow = earlier === undefined ? versioned : (earlier.versioned ?? []);
   const valueSchemas = earlier === undefined ? listValueSchemas(definition.parts, removed) : earlier.valueSchemas;
+  const losses = definition
+    .listVersions()
+    .flatMap((each) => each.declaredLosses.map((loss) => ({ version: each.version, ...loss })));
   return {
     operations: earlier?.operations ?? toJsonSchemas(definition.operations),
     queries: earlier?.queries ?? toJsonSchemas(definition.queries),
@@ -68,6 +71,7 @@ export function describeApplication(definition: VersionDefinition, version: numb
     ...(valueSchemas && { valueSchemas }),
     ...(versionedNow.length > 0 && { versioned: versionedNow }),
     ...(definition.previous && { conversions: listConversions(definition) }),
+    ...(losses.length > 0 && { losses }),
     indexes:
       earlier?.indexes ??
       listCollections(definition.parts).flatMap((name) =>

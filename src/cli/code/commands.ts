@@ -50,7 +50,7 @@ export function addCommands(program: Command) {
     .argument("[code]", "a packed file, or the application's source file (default: from package.json)")
     .requiredOption("--from <source>", "a backup, a snapshot file or a node's directory, which stays unchanged")
     .option("--all", "name every entry, call and request that does not fit, and not only the first few")
-    .option("--strict", "fail on warnings, too")
+    .option("--strict", "fail also if something could not be checked")
     .option("--json", "print JSON")
     .addHelpText(
       ...formatExamples(

@@ -5,7 +5,6 @@ import { findCode } from "../../directory/codeFiles.ts";
 import { openInstalledCode } from "../../directory/findApplication.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";
 import { listTrialConcerns } from "../../governance/upgradeTrials.ts";
-import { forbidsSigning } from "../../governance/safetyConcern.ts";
 import { runTrial, type UpgradeReport } from "../../node/trial/runTrial.ts";
 import { TrialState } from "../../node/trial/trialState.ts";
 import type { StoredChain } from "../../recovery/chainCopy.ts";
@@ -18,8 +17,8 @@ import type { Flags } from "../code/commands.ts";
 import { findEntryFile, packChecked } from "../code/pack.ts";
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import { EXIT, type ExitStatus } from "../error.ts";
-import { describeConcern } from "../producers/concernMessages.ts";
-import { colourize, print, printError, printJson } from "../terminal.ts";
+import { describeRefusingFindings, describeUpgradeTrials } from "../producers/formatUpgradeTrials.ts";
+import { print, printError, printJson } from "../terminal.ts";
 import { withCopySource } from "./copySource.ts";
 
 export async function codeTryCommand(given: string | undefined, flags: Flags["tryCode"]): Promise<ExitStatus> {
@@ -32,22 +31,17 @@ export async function codeTryCommand(given: string | undefined, flags: Flags["tr
     throw new Failure("invalid", `${given} is trusted code, which this command does not run; name its source file`);
   const { state, ...report } = await withCopySource(flags.from, (chain) => tryOnChain(packed, chain, flags.all));
   const trial: UpgradeTrial = { application: packed.version, works: state === "works", ...report };
-  const proposal = { producers: [], code: packed.code };
-  const [refusals, warnings, lines]: [string[], string[], string[]] = [[], [], []];
-  for (const concern of listTrialConcerns([{ node: flags.from, trial }], false)) {
-    const words = describeConcern(concern, proposal);
-    // The warnings of a refusal are its faults, without the advice to force a proposal.
-    (forbidsSigning(concern, false) ? refusals : warnings).push(...(words.warnings ?? []));
-    if (words.report !== undefined) lines.push(words.report.trimEnd());
-  }
-  const ok = refusals.length === 0 && !(flags.strict && warnings.length > 0);
+  const [subject, trials] = ["the proposed code", [{ node: flags.from, trial }]];
+  const concerns = [...listTrialConcerns(subject, trials, flags.strict)];
+  const [refusing = [], others = []] = ["TRIAL_FAILED", "TRIED"].map(
+    (code) => concerns.find((each) => each.code === code)?.findings,
+  );
+  const [refusals, warnings] = [refusing.map(({ text }) => text), others.map(({ text }) => text)];
+  const ok = refusing.length === 0;
+  const verdict = `${ok ? "ok: the code passes" : "the code fails"} its trial at height ${trial.height}`;
   if (flags.json) printJson({ ok, code: packed.code, refusals, warnings, trial });
-  else
-    print(
-      [...lines, `${ok ? "ok: the code passes" : "the code fails"} its trial at height ${trial.height}`].join("\n"),
-    );
-  for (const warning of warnings) printError(colourize("yellow", warning));
-  for (const refusal of refusals) printError(refusal);
+  else print([...describeUpgradeTrials(subject, trials), ...warnings, verdict].join("\n"));
+  if (!ok) printError(describeRefusingFindings(refusing));
   return ok ? EXIT.ok : EXIT.no;
 }
 

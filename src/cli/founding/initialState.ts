@@ -2,20 +2,15 @@
 import { statSync } from "node:fs";
 import { toBinaryString, utf8 } from "../../../base/bytes.ts";
 import { RepeatedName } from "../../../base/jsonText.ts";
-import type { Application, StateView } from "../../../chain/execution/application.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
 import { NOT_JSON, parseJsonFile, parseStrictJson } from "../../application/parseJson.ts";
 import { SMALL_STATE_MAX_BYTES } from "../../directory/genesisStateFile.ts";
 import { type InitialState, type StateChunk, type StateObserver, USE_JSONL_HINT } from "../../directory/newChain.ts";
-import { checkEntries } from "../../node/trial/entryCheck.ts";
-import { listCollectionsWithSchemas } from "../../node/trial/entryQueries.ts";
-import { describeMisfits } from "../../node/trial/misfits.ts";
-import { GenesisStateBuilder } from "../../directory/genesisStateBuilder.ts";
 import { type JsonPiece, readJsonLines, readJsonMembers } from "../../system/streamingJsonReader.ts";
 import { describeReadError } from "../../system/systemError.ts";
 import { describeJsonSyntaxError, readText, TooLarge } from "../../system/textFile.ts";
 import { Failure, type FailureKind } from "../../system/failure.ts";
 import { formatStateProgress, openProgressLine } from "../backup/progressLine.ts";
-import { printError } from "../terminal.ts";
 
 /** Size limit of an initial state that is passed to the application as one JSON value. */
 const SINGLE_VALUE_MAX_BYTES = 256 * 1024 * 1024;
@@ -93,49 +88,15 @@ export function mapFirstStateValue(state: InitialState, change: (value: unknown)
   return { ...state, readChunks: () => mapFirstChunk(state.readChunks()) };
 }
 
-/** Number of the entries that a warning names. */
-const NAMED_MISFITS_MAX = 100;
-
-/** Warns of the entries that the application writes without initial data, and that do not fit their schemas. */
-export function checkInlineState(application: Application, initialState: unknown, rules: number): void {
-  using state = new GenesisStateBuilder();
-  warnOfMisfits(application, state, rules, () =>
-    application.initialize(initialState, state, application.version, rules),
-  );
-}
-
-/**
- * Checks an initial state as the trial of an upgrade checks a stored one.
- * @param fill writes the state, if it is needed only for this check
- */
-function warnOfMisfits(application: Application, state: StateView, rules: number, fill?: () => void): void {
-  if (listCollectionsWithSchemas(application).length === 0) return;
-  fill?.();
-  const [time, { show, erase }] = [Date.now(), openProgressLine()];
-  const context = { height: 0, time, now: time, version: application.version, rules };
-  const onChecked = (collection: string, done: number) => show(() => `checking ${collection}: ${done} entries`);
-  const { misfits } = checkEntries({ application, state, context }, () => undefined, { onChecked, listsAll: true });
-  erase();
-  if (misfits.count === 0) return;
-  const named = describeMisfits({ ...misfits, examples: misfits.examples.slice(0, NAMED_MISFITS_MAX) });
-  printError(
-    `warning: the initial state does not fit the application:${named}\nOperations would compute with these values. ` +
-      "Before anybody joins, correct them, delete the genesis files, and run cairn found again",
-  );
-}
-
-/** Shows the progress of making the initial state, and checks its entries. */
-export function observeInitialState(given: InitialState, isKv: boolean, rules: number): StateObserver & Disposable {
+/** Shows the progress of making the initial state. */
+export function observeInitialState(given: InitialState, isKv: boolean): StateObserver & Disposable {
   const progress = openProgressLine();
   return {
     onChunk({ value, line }, state) {
       progress.show(() => `reading ${given.name}${line === undefined ? "" : `, line ${line}`}`);
       if (given.kind === "pieces" && isKv) assertNoDuplicateKeys(given, state, { value, line: line ?? 1 });
     },
-    onFilled(application, state) {
-      progress.erase();
-      warnOfMisfits(application, state, rules);
-    },
+    onChecked: (collection, done) => progress.show(() => `checking ${collection}: ${done} entries`),
     onWritten: (bytes) => progress.show(() => formatStateProgress("writing", bytes)),
     [Symbol.dispose]: () => progress[Symbol.dispose](),
   };

@@ -88,9 +88,10 @@ export function addCommands(program: Command) {
     .option("--yes", "do not ask before signing with --key, or a file of --approve")
     .option(
       "--force",
-      "continue even if the chain could stop, nodes would halt, a migration throws, or a Byzantine producer " +
+      "continue even if the chain could stop, nodes would halt, the trial finds harm or cannot run, or a Byzantine producer " +
         "would be trusted",
     )
+    .option("--strict", STRICT_HELP)
     .addHelpText("after", PROPOSE_HELP);
   const approve = withGovernanceKey(withClientFlags(producers.command("approve")))
     .description("show what a proposal changes, and sign it with a producer's key")
@@ -100,6 +101,7 @@ export function addCommands(program: Command) {
     .option("--application <file>", "the packed file that the proposal names, if the node has not received it")
     .option("--out <file>", "write the signed proposal to this file, and leave the original unchanged")
     .option("--force", "sign even if a check fails, as with propose")
+    .option("--strict", STRICT_HELP)
     .addHelpText("after", APPROVE_HELP);
   const withdraw = withGovernanceKey(withClientFlags(producers.command("withdraw")))
     .description("withdraw this producer's proposal, or its approval of another proposal")
@@ -129,6 +131,8 @@ export function addCommands(program: Command) {
     .addHelpText("after", LOST_RECORD_HELP);
   return { show, passLead, propose, approve, withdraw, save, prove, confirmLostRecord };
 }
+
+const STRICT_HELP = "refuse new code also if its trial could not check something";
 
 const PROPOSE_HELP = `
 The genesis defines how many producers must approve. The proposal is sent to all nodes, and takes effect with the last

@@ -1,16 +1,10 @@
 /** Messages for the results of a proposal's safety checks. */
-import { FIRST_RUNTIME } from "../../../chain/execution/runtimes.ts";
 import type { ProducerProposal } from "../../../chain/producers/producerChange.ts";
-import { ENGINE_RULES, SANDBOX_RULES, TERMS_RULES } from "../../../chain/versions.ts";
+import { ENGINE_RULES, TERMS_RULES } from "../../../chain/versions.ts";
 import type { Concern } from "../../governance/safetyConcern.ts";
 import { computeEngineFaultTolerance, describeFaultTolerance } from "../../governance/faultTolerance.ts";
 import { formatNameOrKey, toPrintable, shortenId } from "../../system/displayText.ts";
-import {
-  describeAffectedWork,
-  describeRejectedCalls,
-  describeUpgradeTrials,
-  listTrialWarnings,
-} from "./formatUpgradeTrials.ts";
+import { describeRefusingFindings, describeUpgradeTrials } from "./formatUpgradeTrials.ts";
 
 export interface ConcernMessages {
   /** The error message if the check rejects the proposal. */
@@ -26,7 +20,7 @@ export interface ConcernMessages {
 }
 
 /** The fields of a proposal that the messages mention. */
-export type ProposalSubject = Pick<ProducerProposal, "producers" | "applicationVersion" | "code">;
+export type ProposalSubject = Pick<ProducerProposal, "producers">;
 
 const FORCE_HINT = "or override with --force";
 const UPGRADE_FIRST_HINT =
@@ -111,50 +105,18 @@ export function describeConcern(concern: Concern, proposal: ProposalSubject): Co
       const effect = serving < version ? "begins again" : "goes on";
       return buildWarning(`the migration to version ${version} ${state}; it ${effect} with the proposed code`);
     }
-    case "NOT_TRIED":
-      return buildWarning(`${concern.node} has not tried ${describeCodeUnderTrial(proposal)}: ${concern.why}`);
-    case "TRIAL_FAILED": {
-      const { trials } = concern;
-      const faults = trials.flatMap(({ node, trial }) =>
-        trial?.works === false
-          ? `${node}: ${describeCodeUnderTrial(proposal)} fails its trial: ${trial.because ?? ""}`
-          : [],
-      );
-      const harm = trials.some(({ trial }) => trial?.unfit)
-        ? `Its transactions may fail from version ${SANDBOX_RULES} of the rules on`
-        : trials.some(({ trial }) => trial?.stalls)
-          ? "The migration would wait for corrected code"
-          : trials.some(({ trial }) => trial?.corrupts)
-            ? "Operations and queries could get wrong values, or miss entries"
-            : "The chain would skip this version permanently";
+    case "TRIAL_FAILED":
       return {
-        ...buildUnsafeChangeMessages(faults, `${harm}. Fix it first,`),
-        refusedJson: { status: "trial failed", trials },
-      };
-    }
-    case "MIGRATION_BLOCKS": {
-      const why = `one step of the migration takes ${concern.stepMs} ms, and blocks its node meanwhile`;
-      return buildWarning(`${concern.node}: ${why}; this can cause an election`);
-    }
-    case "WAITING_WORK_AFFECTED": {
-      const faults = describeAffectedWork(describeCodeUnderTrial(proposal), concern.trials);
-      const remedy = concern.trials.some(({ trial }) => trial?.runtime?.to === FIRST_RUNTIME.release)
-        ? "A file of release 0.8.0 or earlier cannot run the work that a newer file has stored, so pack its sources again with this release"
-        : "Keep their operations and jobs, and let the schemas give the same values as before: make a new field optional " +
-          "without a default, and keep an old shape in a union";
-      return {
-        ...buildUnsafeChangeMessages(faults, `${remedy}. Otherwise wait until this work has run,`),
+        refusal: `${describeRefusingFindings(concern.findings)}\nIn an emergency, --force signs all the same`,
+        warnings: concern.findings.map(({ text }) => `cairn: ${text}`),
         refusedJson: { status: "trial failed", trials: concern.trials },
       };
-    }
-    case "RETRIES_REFUSED":
-      return buildWarning(describeRejectedCalls(describeCodeUnderTrial(proposal), "failed", concern.calls));
     case "TRIED": {
-      const lines = describeUpgradeTrials(describeCodeUnderTrial(proposal), concern.trials);
-      const warnings = listTrialWarnings(describeCodeUnderTrial(proposal), concern.trials).map(
-        (each) => `warning: ${each}`,
-      );
-      return { ...(lines.length > 0 && { report: `${lines.join("\n")}\n` }), ...(warnings.length > 0 && { warnings }) };
+      const lines = [
+        ...describeUpgradeTrials(concern.subject, concern.trials),
+        ...concern.findings.map(({ text }) => text),
+      ];
+      return lines.length > 0 ? { report: `${lines.join("\n")}\n` } : {};
     }
     case "NO_QUORUM": {
       const faults = concern.faults.map((fault) => `no quorum would be left: ${fault}`);
@@ -216,10 +178,4 @@ function buildUnsafeChangeMessages(
 
 function buildWarning(text: string): ConcernMessages {
   return { warnings: [`cairn: ${text}`] };
-}
-
-/** Describes the application version or code that a proposal's trial run tests. */
-function describeCodeUnderTrial({ applicationVersion, code }: ProposalSubject): string {
-  if (applicationVersion !== undefined) return `version ${applicationVersion} of the application`;
-  return code === undefined ? "the application" : "the proposed code";
 }

@@ -16,7 +16,7 @@ import { formatIndentedFields } from "./formatProposals.ts";
 const SUBJECTS = { followers: "followers", proposals: "open proposals", requests: "approval requests" } as const;
 
 /**
- * Prints the followers and open proposals that the proposal would invalidate. It only counts the approval requests,
+ * Prints the followers and open proposals that the proposal would invalidate. It only mentions the approval requests,
  * because it cannot know which of them the new version keeps.
  * @returns the same as a field of the `--json` output; empty if the proposal's changes are unknown
  */
@@ -29,7 +29,7 @@ export async function printProposalImpact(
   if (difference === undefined) return {};
   const dependents = await findProposalImpact(proposal, difference, sources);
   const { followers, keepAccess, proposals, requests, incomplete } = dependents;
-  const waiting = `${requests.length} waiting; the trial of the upgrade says how many of them end`;
+  const waiting = "some are waiting; the trial of the upgrade counts those that end";
   const lines = [
     ...followers.map((each) => ["loses access", describeAffectedFollower(each)] as const),
     ...keepAccess.map((each) => ["keeps access", describeRetainedAccess(each)] as const),

@@ -37,6 +37,7 @@ export interface CheckResultJson extends EngineTolerance {
 
 export interface CheckFlags extends ClientFlags {
   readonly force?: boolean;
+  readonly strict?: boolean;
   readonly engine?: EngineName;
 }
 
@@ -67,9 +68,9 @@ export function checkProposal(
   const nodes = createUrlClients(flags);
   const triers = [...nodes, ...dirs.flatMap((dir) => createLocalNodeClients(dir, flags))];
   const signers = dirs.map((dir) => ({ dir, key: findNodePublicKey(dir) }));
-  const { engine, force } = flags;
+  const { engine, force, strict } = flags;
   return reportSafetyConcerns(
-    findSafetyConcerns(proposal, asked, { nodes, triers, signers, engine, force, proxy: findP2pProxy(dirs) }),
+    findSafetyConcerns(proposal, asked, { nodes, triers, signers, engine, force, strict, proxy: findP2pProxy(dirs) }),
     proposal,
     flags,
   );
@@ -91,7 +92,7 @@ export function runUpgradeTrial(
     reached && (flags.url !== undefined || own.length === 0)
       ? [{ name: "the node", client: reached, onTrialProgress: showTrialProgress }]
       : [];
-  return reportSafetyConcerns(findUpgradeTrialConcerns(proposal, [...named, ...own]), proposal, flags);
+  return reportSafetyConcerns(findUpgradeTrialConcerns(proposal, [...named, ...own], flags.strict), proposal, flags);
 }
 
 /** Throws a Failure (exit status 1) if the chain's rules version is too old to support private chains. */

@@ -5,7 +5,7 @@ import { RULES_VERSION } from "../../../chain/versions.ts";
 import { findNodeApplication } from "../../directory/findApplication.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";
 import { readNodeDirectory } from "../../directory/nodeDirectory.ts";
-import { findSchemaMisfit, listCollectionsWithSchemas, listEntryKeys } from "../../node/trial/entryQueries.ts";
+import { findSchemaMisfit, listCollectionsWithSchemas, listEntryKeys } from "../../storage/entries/entryQueries.ts";
 import { StateReader, toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { unwrapOrFail } from "../../system/failure.ts";
 import { unwrapDirectoryResult } from "../error.ts";

@@ -1,15 +1,7 @@
 /** Compares the fields of JSON values, so that a trial can say which ones change or vanish. */
-import { equalBytes } from "../../../base/bytes.ts";
-import type { StateView } from "../../../chain/execution/application.ts";
-import type { FieldChange, VanishedField } from "../../api/upgrade.ts";
-import { toCollectionPrefix } from "../../application/collection.ts";
-import { decodeJson } from "../../application/json.ts";
-import { decodeEntryKey } from "../../application/upgrading/collectionChanges.ts";
-import { listRows } from "./entryQueries.ts";
+import type { FieldChange } from "../../api/upgrade.ts";
 
 const VALUE_CHARACTERS = 100;
-/** Number of vanished fields that are counted in a collection, whose users may choose the names. */
-const VANISHED_FIELDS_MAX = 20;
 /** Depth from which values are compared as a whole. */
 const DEPTH_MAX = 32;
 
@@ -46,34 +38,4 @@ export function describeFieldChange({ field, before, after }: FieldChange): stri
         ? `${after} is new`
         : `${before} becomes ${after}`;
   return `${field || "the value"}: ${what}`;
-}
-
-/**
- * Counts the fields that a migration takes from the entries of a collection. It reads all of them, because the first few
- * may lack an optional field.
- */
-export function countVanishedFields(
-  collection: string,
-  [stored, migrated]: readonly [StateView, StateView],
-  onEntry: (done: number) => void,
-): VanishedField[] {
-  const prefix = toCollectionPrefix(collection);
-  const found = new Map<string, { key: unknown; entries: number; alone: number }>();
-  let done = 0;
-  for (const { key, value } of listRows(stored, prefix)) {
-    onEntry(done++);
-    const next = migrated.get(key);
-    if (next === undefined || equalBytes(value, next)) continue;
-    const changes = [...listFieldChanges(decodeJson(value), decodeJson(next))];
-    const gainsField = changes.some(({ before }) => before === undefined);
-    const vanished = changes.flatMap(({ field, after }) =>
-      after ? [] : field.replaceAll(/(?<=^|\.)\d+(?=\.|$)/g, "*"),
-    );
-    for (const field of new Set(vanished)) {
-      if (!found.has(field) && found.size === VANISHED_FIELDS_MAX) continue;
-      const count = found.get(field) ?? { key: decodeEntryKey(key.slice(prefix.length)), entries: 0, alone: 0 };
-      found.set(field, { ...count, entries: count.entries + 1, alone: count.alone + (gainsField ? 0 : 1) });
-    }
-  }
-  return Array.from(found, ([field, count]) => ({ collection, field, ...count }));
 }

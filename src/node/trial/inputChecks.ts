@@ -6,7 +6,7 @@ import { z } from "zod";
 import { INPUT_QUERY, NOT_COMPARABLE, type StoredInput } from "../../application/storedInputs.ts";
 import { formatFieldNames } from "../../application/unknownFields.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import { ask, askAboutEach, type Subject } from "./entryQueries.ts";
+import { ask, askAboutEach, type Subject } from "../../storage/entries/entryQueries.ts";
 import { describeFieldChange, listFieldChanges } from "./fieldChanges.ts";
 import { listProbes, type Probe, PROBE_TEXT } from "./inputProbes.ts";
 

@@ -1,4 +1,5 @@
 /** The trial of an upgrade: migrates a copy of the state as the chain would, and checks all that is stored. */
+import { equalBytes } from "../../../base/bytes.ts";
 import { readDueTimeFromNonce } from "../../../chain/block/scheduledCall.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { findCallByKey, supportsScheduledCalls } from "../../../chain/execution/schedule.ts";
@@ -20,19 +21,20 @@ import {
 import { findIsolatedCallHandle } from "../../runtime/isolation/isolatedApplication.ts";
 import { findRuntimeChange } from "../../runtime/isolation/runtimeChange.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import { checkEntries } from "./entryCheck.ts";
-import { describeMisfit } from "./entryQueries.ts";
-import { countVanishedFields } from "./fieldChanges.ts";
+import { checkEntries } from "../../storage/entries/entryCheck.ts";
+import { describeMisfit } from "../../storage/entries/entryQueries.ts";
 import { listLateRepetitions } from "./lateRepetitions.ts";
+import { LossList } from "./losses.ts";
+import { findLostData } from "./lostData.ts";
+import { findLostRoles } from "./lostRoles.ts";
 import { runBackgroundMigration } from "./migrationTrial.ts";
-import { describeMisfits, MisfitList } from "./misfits.ts";
+import { describeMisfits, MisfitList } from "../../storage/entries/misfits.ts";
 import {
   checkApprovalRequests,
   checkRequestInputs,
   checkScheduledCalls,
   listWaitingCalls,
 } from "./pendingWorkChecks.ts";
-import { listTurnedBack } from "./revisitWatcher.ts";
 import { findCallsOutOfSteps } from "./stepChecks.ts";
 import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
 import { TrialChain } from "./trialChain.ts";
@@ -128,28 +130,19 @@ export function runTrial(
       : `its migration threw ${formatErrorWithLocation(error)}`;
   };
   const chain = new TrialChain({ ...setting, application, unprepared }, copy, place);
-  const { written, durationMs, longestStepMs, endMs, revisits } = state.watch(stored, () => chain.runUpgrade());
+  // Trusted code counts no steps, so only the lack of progress ends its endless loop.
+  const onStep = application.usedSteps && (() => reportProgress({ phase: "converting", done: 0, total: 0 }));
+  const { written, durationMs, longestStepMs, endMs, revisits } = state.watch(stored, () => chain.runUpgrade(onStep));
   const continuesMigration = tried.application === decided.application && readMigrationProgress(stored) !== undefined;
   const revisited = new MisfitList(listsAll);
-  for (const key of revisits.met) revisited.add(describeMisfit(key, "is added by a loop, which then meets it"));
-  const turnedBack = new MisfitList(listsAll);
-  if (revisits.restored.size > 0) {
-    const before = tryLoadInForce()?.describe?.(decided.application).keyNames;
-    for (const key of listTurnedBack(revisits, state, before, application.describe?.(tried.application).keyNames))
-      turnedBack.add(describeMisfit(key, "has its old key again"));
-  }
-  if (turnedBack.found.count > 0) {
-    const remedy = "Read the old entries before you write, as in: for (const [key, value] of [...totals.entries()])";
-    const why = `its migration meets entries that it has just written, and turns them back:${describeMisfits(turnedBack.found)}`;
-    return { state: "fails", height, because: `${why}\n${remedy}`, corrupts: true };
-  }
+  for (const [key, value] of revisits)
+    if (!equalBytes(value, state.get(key) ?? new Uint8Array(0)))
+      revisited.add(describeMisfit(key, "is added by a loop, which then meets it"));
   if (because !== undefined) return { state: "fails", height, because, ...(continuesMigration && { stalls: true }) };
 
   const from = findActiveVersion(stored, getVersionsInForce(setsBefore, versions, stored).application);
   const { application: version, rules } = tried;
   const context = { height: applicationHeight + height + 1, time, now: time, version, rules };
-  const requests =
-    from === version ? undefined : checkApprovalRequests(application, state, context, from, reportProgress);
   const lateRepetitions = listLateRepetitions(listWaitingCalls(stored), {
     ...context,
     producers: configuration,
@@ -166,9 +159,8 @@ export function runTrial(
     collections: copy.countChanges(written.keys()),
     stopMs: Math.ceil(durationMs + COMMIT_TIME_FACTOR * endMs),
     ...(runtime && { runtime }),
-    ...(revisits.met.size > 0 && { revisited: revisited.found }),
+    ...(revisited.found.count > 0 && { revisited: revisited.found }),
     ...(lateRepetitions.length > 0 && { lateRepetitions }),
-    ...(requests && { requests }),
   };
   const background = readMigrationProgress(state) && runBackgroundMigration(chain, reportProgress);
   if (background?.ok === false) {
@@ -193,14 +185,29 @@ export function runTrial(
     });
   const keepsCode = packed === configuration.code;
   const goesBack = task.hasRun === true && from === version && !keepsCode;
-  const entryCheck = checkEntries(proposed, findInForce, { onChecked, listsAll, goesBack, isTolerant: true });
+  const entryCheck = checkEntries(proposed, findInForce, { onChecked, listsAll, goesBack });
   const histories = application.describe?.(version).versioned?.map(toHistoryName) ?? [];
   const changedEntries = copy.listChangedEntries(histories);
-  const vanishedFields = copy
-    .listChangedCollections()
-    .filter((name) => !histories.includes(name))
-    .flatMap((name) => countVanishedFields(name, [stored, state], (done) => onChecked(name, done)));
-  const comparison = { proposed, loadInForce: findInForce, keepsCode, stored, onProgress: reportProgress, listsAll };
+  const declared = application.describe?.(version).losses;
+  // The entries may still pass through the migration of the version that serves.
+  const storedVersion = from < version && readMigrationProgress(stored)?.phase === "converting" ? from - 1 : from;
+  const losses = new LossList(declared?.filter((each) => storedVersion < each.version && each.version <= version));
+  const changes = { changed: copy.listChangedCollections(), counts: report.collections, histories };
+  const migration = { proposed, stored, from, ...changes, writes: background ? undefined : written.size, onChecked };
+  const unchecked = [...entryCheck.unchecked, ...(from < version ? findLostData(migration, losses) : [])];
+  if (revisits.size > revisited.found.count)
+    unchecked.push("whether a loop of the migration counts entries twice. It meets some that it has added");
+  findLostRoles(proposed, findInForce(), losses);
+  const comparison = {
+    proposed,
+    loadInForce: findInForce,
+    keepsCode,
+    stored,
+    onProgress: reportProgress,
+    listsAll,
+    losses,
+  };
+  const requests = checkApprovalRequests(comparison, from);
   const requestInputs = checkRequestInputs(comparison);
   const codes = { application, chain, loadInForce: tryLoadInForce, continueWith, onProgress: reportProgress };
   const hasCalls = supportsScheduledCalls(application, decided.rules);
@@ -209,13 +216,15 @@ export function runTrial(
   const found = {
     ...report,
     ...(background && { background: background.value }),
-    entryCheck,
+    entryCheck: { ...entryCheck, unchecked },
     ...(changedEntries.length > 0 && { changedEntries }),
-    ...(vanishedFields.length > 0 && { vanishedFields }),
     ...(doubtsCodeInForce && { doubtsCodeInForce }),
     waitingWorkCheck: { steps: !doubtsCodeInForce && outOfSteps !== undefined },
     ...(hasCalls && checkScheduledCalls(comparison, outOfSteps)),
+    ...(requests && { requests }),
     ...(requestInputs && { requestInputs }),
+    losses: losses.found,
+    beginsVersion: from < version,
   };
   const { count, examples } = entryCheck.misfits;
   if (count === 0) return found;

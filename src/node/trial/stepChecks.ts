@@ -9,7 +9,7 @@ import { listFirstWaitingCalls, type WaitingCall } from "../../../chain/executio
 import type { TrialStep } from "../../api/upgrade.ts";
 import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
 import { createStepLimitError } from "../../runtime/isolation/runtimeErrors.ts";
-import { EXAMPLES_MAX } from "./misfits.ts";
+import { EXAMPLES_MAX } from "../../storage/entries/misfits.ts";
 import { listWaitingCalls } from "./pendingWorkChecks.ts";
 import type { TrialChain } from "./trialChain.ts";
 
@@ -32,7 +32,7 @@ export function findCallsOutOfSteps(
   { application, chain, loadInForce, continueWith, onProgress }: StepComparison,
 ): Map<string, string> | undefined {
   const sample = application.usedSteps === undefined ? [] : listTightestCalls(listWaitingCalls(stored));
-  // If the trial's blocks have run waiting calls, or the rest of a running migration, the states of the two codes differ by
+  // If the trial's blocks have taken waiting calls from the queue, or run the rest of a running migration, the states of the two codes differ by
   // more than the upgrade.
   const hasRunCalls = listFirstWaitingCalls(stored, 1).some(
     ({ nonce }) => readDueTimeFromNonce(nonce) <= chain.callsRunUntil,

@@ -14,7 +14,7 @@ import {
 } from "../../application/upgrading/migrationRecord.ts";
 import { formatEntryLabel } from "../../application/upgrading/migrationScans.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import { listRows } from "./entryQueries.ts";
+import { listRows } from "../../storage/entries/entryQueries.ts";
 import { runBackgroundMigration } from "./migrationTrial.ts";
 import type { TrialChain } from "./trialChain.ts";
 

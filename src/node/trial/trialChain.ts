@@ -2,6 +2,7 @@
 import { utf8 } from "../../../base/bytes.ts";
 import { readDueTimeFromNonce, SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
+import type { Application } from "../../../chain/execution/application.ts";
 import { dequeueCall } from "../../../chain/execution/calls/roundRobinQueues.ts";
 import { consumeCapacity } from "../../../chain/execution/calls/scheduleCapacity.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
@@ -13,6 +14,7 @@ import {
 import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failureReceipt.ts";
 import { encodeCallTransaction, findCallByKey, type WaitingCall } from "../../../chain/execution/schedule.ts";
 import { type BlockUndo, NO_STATE_HASH, State } from "../../../chain/state/state.ts";
+import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import type { TrialState } from "./trialState.ts";
 
 type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" | "setsBefore">;
@@ -22,6 +24,18 @@ type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" |
  * in every second block.
  */
 const IDLE_BLOCKS_MAX = 4;
+
+/** Which calls are due depends on when the trial begins, and their writes would be taken for those of the migration. */
+function withoutOtherCalls(application: Application): Application {
+  const execute: Application["execute"] = (payload, state, context) =>
+    context.runningCall?.key === MIGRATION_CALL.key ? application.execute(payload, state, context) : new Uint8Array(0);
+  return new Proxy(application, {
+    get(target, name) {
+      const member: unknown = name === "execute" ? execute : Reflect.get(target, name);
+      return typeof member === "function" ? (member.bind(target) as unknown) : member;
+    },
+  });
+}
 
 export class TrialChain {
   readonly copy: TrialState;
@@ -41,9 +55,10 @@ export class TrialChain {
 
   /**
    * Executes the upgrade's block.
+   * @param onStep is called after each step of a migration
    * @returns the written keys and the timings; `endMs` is the time after the last migration step
    */
-  runUpgrade(): { written: BlockUndo; durationMs: number; longestStepMs: number; endMs: number } {
+  runUpgrade(onStep?: () => void): { written: BlockUndo; durationMs: number; longestStepMs: number; endMs: number } {
     const began = performance.now();
     const block = this.#beginBlock();
     let longestStepMs = 0;
@@ -51,6 +66,7 @@ export class TrialChain {
       const stepBegan = performance.now();
       isDone = block.runMigrationStep();
       longestStepMs = Math.max(longestStepMs, performance.now() - stepBegan);
+      onStep?.();
     }
     const preparedAt = performance.now();
     const written = block.finish(NO_STATE_HASH).undo;
@@ -59,10 +75,10 @@ export class TrialChain {
     return { written, durationMs: endedAt - began, longestStepMs, endMs: endedAt - preparedAt };
   }
 
-  /** Executes one block with the next scheduled call, if one is due. */
+  /** Executes one block with the next scheduled call, if one is due. Any other call than the migration's has no effect. */
   runNextScheduledCall(): void {
     this.callsRunUntil = this.#next.time;
-    const block = this.#beginBlock();
+    const block = this.#beginBlock(withoutOtherCalls(this.#setting.application));
     this.thrown = undefined;
     const call = block.findNextCall();
     if (call !== undefined) block.apply(call.bytes, computeTransactionId(call.bytes), 0);
@@ -91,11 +107,11 @@ export class TrialChain {
     return decodeFailure(block.executeDryRun(transaction, id, { ...call, tier: "priority", readyAt: time }));
   }
 
-  #beginBlock(): BlockExecution {
+  #beginBlock(application = this.#setting.application): BlockExecution {
     const place = this.#next;
     const { height, time, sets } = place;
     this.#next = { height: height + 1, time: time + 1, sets, setsBefore: sets };
-    const setting = { ...this.#setting, duplicates: new DuplicateWindow(0) };
+    const setting = { ...this.#setting, application, duplicates: new DuplicateWindow(0) };
     return new BlockExecution(setting, { ...place, parentTime: time - 1, view: 0 });
   }
 }

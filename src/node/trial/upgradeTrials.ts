@@ -15,8 +15,8 @@ type TrialMessage = TrialStep | UpgradeReport;
 const WORKER = locateWorker("./upgradeWorker.js", import.meta.url);
 
 /**
- * Time after which a trial without progress fails, ms. Only a migration in one step takes so long, and on the chain it would
- * delay the new version's first block equally.
+ * Time after which a trial without progress fails, ms. It ends trusted code that never returns. Isolated code is bounded
+ * by its steps, and reports progress at each `yield`.
  */
 const TRIAL_MAX_MS = 240_000;
 /** Time for which a trial goes on while nobody waits for it, so that a client can repeat its request, ms. */

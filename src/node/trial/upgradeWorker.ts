@@ -19,8 +19,6 @@ export interface UpgradeTask extends TrialPlan {
   readonly code: ReadonlyMap<string, string>;
 }
 
-const STATE_WAIT_TIMEOUT_MS = 10_000;
-
 /** Least time between two messages about the progress, ms. */
 const PROGRESS_INTERVAL_MS = 100;
 
@@ -68,11 +66,11 @@ function tryUpgrade(task: UpgradeTask): UpgradeReport {
   return runTrial({ ...task, height: applied }, { ...setting, mayBeEdited: () => findEditedFile() !== undefined });
 }
 
-/** Opens a read transaction once state.db has reached a height, or after a timeout. @returns the height of the state */
+/** Opens a read transaction once state.db has reached a height. @returns the height of the state */
 function beginReadAtHeight(database: StateReader, height: number): number {
-  for (const until = Date.now() + STATE_WAIT_TIMEOUT_MS; ;) {
+  for (;;) {
     const applied = database.beginRead()?.height ?? 0;
-    if (applied >= height || Date.now() >= until) return applied;
+    if (applied >= height) return applied;
     database.endRead();
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 50);
   }

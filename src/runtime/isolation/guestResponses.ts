@@ -45,6 +45,10 @@ const RESPONSE_SCHEMAS = {
     valueSchemas: schemas.optional(),
     versioned: z.array(nameSchema).max(NAMES_MAX).optional(),
     conversions: z.array(z.object({ version: z.int().positive(), collections: z.array(nameSchema) })).optional(),
+    losses: z
+      .array(z.object({ version: z.int(), kind: nameSchema, name: textSchema }))
+      .max(NAMES_MAX)
+      .optional(),
     indexes: z.array(textSchema).max(NAMES_MAX).default([]),
   }),
 };

@@ -46,7 +46,7 @@ test("Edited sources do not pass for the code in force, and a refusal before the
   await network.awaitLeader();
   expect(cairn("call plan")).toMatchObject({ status: 0 });
 
-  const doubt = "its source files may be edited\nCompare the schemas";
+  const doubt = "its source files may be edited, so compare the schemas";
   expect(cairn("pack --out same.cairn")).toMatchObject({ status: 0 });
   const { code } = JSON.parse(cairn("code try same.cairn --from net/node0 --json").stdout);
   expect(cairn("code install net/node0 same.cairn")).toMatchObject({ status: 0 });

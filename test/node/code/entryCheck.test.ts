@@ -8,7 +8,7 @@ import type { Application, StateView } from "../../../chain/execution/applicatio
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { application, collection } from "../../../src/application/index.ts";
 import type { Indexed } from "../../../src/application/indexes.ts";
-import { checkEntries } from "../../../src/node/trial/entryCheck.ts";
+import { checkEntries } from "../../../src/storage/entries/entryCheck.ts";
 import { runBackgroundMigration } from "../../../src/node/trial/migrationTrial.ts";
 import { beginTrial, foundState } from "./trialFixture.ts";
 

@@ -9,6 +9,7 @@ import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
 import type { Collection, DefinedApplication } from "../../../src/application/index.ts";
+import { listTrialFindings } from "../../../src/governance/trialFindings.ts";
 import { runTrial, type TrialPlan } from "../../../src/node/trial/runTrial.ts";
 import { TrialChain } from "../../../src/node/trial/trialChain.ts";
 import { TrialState } from "../../../src/node/trial/trialState.ts";
@@ -56,7 +57,7 @@ export function tryCode(
   { code = "1".repeat(64), lacksCode, ...options }: TrialOptions = {},
 ): UpgradeTrial {
   const opened = "time" in source ? vi.spyOn(inForce as DefinedApplication<{}, {}, {}>, "openState") : undefined;
-  if ("time" in source) (Object.values(source.state)[0] as Collection<unknown>).has("");
+  if ("time" in source) (Object.values(source.state).find((part) => "has" in part) as Collection<unknown>).has("");
   const stored = "time" in source ? (opened?.mock.lastCall?.[0] as StateView) : source;
   const [decided, tried] = [inForce, application].map(({ version }) => ({
     rules: RULES_VERSION,
@@ -78,6 +79,12 @@ export function tryCode(
     },
   );
   return { application: application.version, works: state === "works", ...report };
+}
+
+/** Lists the texts of the findings of some trials. */
+export function listFindings(kind: "harm" | "unchecked", ...trials: UpgradeTrial[]): string[] {
+  const results = trials.map((trial) => ({ node: "a", trial }));
+  return listTrialFindings("it", results).flatMap((each) => (each.kind === kind ? each.text : []));
 }
 
 /** Runs the upgrade's block on a copy of a state, with code of a new hash. */

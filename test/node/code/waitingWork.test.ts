@@ -5,18 +5,12 @@ import * as v1 from "../../../src/accounts/v1/index.ts";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { application, collection, onlyScheduled, repeating } from "../../../src/application/index.ts";
 import { INPUT_QUERY, library } from "../../../src/application/storedInputs.ts";
-import {
-  describeAffectedWork,
-  describeUpgradeTrials,
-  listTrialWarnings,
-} from "../../../src/cli/producers/formatUpgradeTrials.ts";
-import { listTrialConcerns } from "../../../src/governance/upgradeTrials.ts";
-import { forbidsSigning } from "../../../src/governance/safetyConcern.ts";
+import { describeUpgradeTrials } from "../../../src/cli/producers/formatUpgradeTrials.ts";
 import { updateRequests } from "../../../src/client/submit/requestUpdates.ts";
 import { requireExpectedRequest } from "../../../src/gateway/requests.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { underRules8 } from "../../application/earlierRules.ts";
-import { foundState, tryCode } from "./trialFixture.ts";
+import { foundState, listFindings, tryCode } from "./trialFixture.ts";
 
 const HOUR = 3_600_000;
 const organisations = { north: { title: "Ltd", admins: { ann: keyOf("ann"), bob: keyOf("bob") } } };
@@ -210,10 +204,8 @@ function withoutQuery<A extends ReturnType<typeof defineDesk>>(code: A): A {
 const hide = ({ "~standard": { validate } }: z.ZodType) =>
   ({ "~standard": { version: 1, vendor: "v", validate } }) as never;
 
-const isRefused = (trial: ReturnType<typeof tryCode>) =>
-  [...listTrialConcerns([{ node: "a", trial }], false)].some((each) => forbidsSigning(each, false));
-
-const listFaults = (trial: ReturnType<typeof tryCode>) => describeAffectedWork("it", [{ node: "a", trial }]);
+const listFaults = (trial: ReturnType<typeof tryCode>) => listFindings("harm", trial);
+const isRefused = (trial: ReturnType<typeof tryCode>) => listFaults(trial).length > 0;
 
 describe.each(["isolated", "trusted"])("In %s code", (trust) => {
   beforeEach(() => void (library.isIsolated = library.protectsWaitingWork = trust === "isolated"));
@@ -257,8 +249,9 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
       expect(faults).toEqual([
         expect.stringContaining("cannot run 1 of the waiting requests"),
         expect.stringContaining("3 of the waiting calls and jobs, so they would fail"),
+        expect.stringMatching(/loses:\n.*requests of settle[^]*calls of hourly/),
       ]);
-      for (const fault of faults) expect(fault).toContain(text);
+      for (const fault of faults.slice(0, 2)) expect(fault).toContain(text);
       expect(isRefused(trial)).toBe(true);
     });
 
@@ -508,10 +501,7 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
   test("The trial does not advise keepRequests for kept requests that the new version refuses", () => {
     const { first, chain } = begin();
     const strict = () => defineDesk(FIRST.extend({ reason: z.string() })).upgradeFrom(first, {});
-    const describe = (next: typeof first) => {
-      const trials = [{ node: "a", trial: tryCode(first, next, chain) }];
-      return [...describeUpgradeTrials("it", trials), ...describeAffectedWork("it", trials)].join("\n");
-    };
+    const describe = (next: typeof first) => listFaults(tryCode(first, next, chain)).join("\n");
     expect(describe(strict())).toContain("keepRequests");
     expect(describe(strict().use(keepRequests()))).toMatch(/^(?![^]*keepRequests)[^]*is refused: reason/);
   });
@@ -528,6 +518,7 @@ test("The trial refuses code that would revive ended work, because it cannot rea
   expect(listFaults(tryCode(forced, underRules8(defineDesk(RENAMED)), chain))).toEqual([
     expect.stringMatching(/1 of the waiting requests[^]*the code in force would not run it/),
     expect.stringContaining("3 of the waiting calls"),
+    expect.stringContaining("loses"),
   ]);
 });
 
@@ -544,8 +535,8 @@ describe("The trial of a migration", () => {
   const first = application("books", { totals }).genesis(z.null(), (_, state) => {
     for (const month of ["2026-04", "2026-05"]) for (const name of ["1st", "north"]) state.totals.set([month, name], 1);
   });
-  const swapKeys = (isCopied: boolean, declared = swapped) =>
-    application("books", { totals: declared }).upgradeFrom(
+  const swapKeys = (isCopied: boolean) =>
+    application("books", { totals: swapped }).upgradeFrom(
       first,
       { totals: "migrated" },
       {
@@ -560,73 +551,35 @@ describe("The trial of a migration", () => {
       },
     );
 
-  test("A loop that turns entries back against their declared key fails, unlike a later loop that deletes one", () => {
-    const because = expect.stringMatching(/meets entries that it has just written[^]*\["north","2026-04"\]/);
-    expect(tryCode(first, swapKeys(false), foundState(first))).toMatchObject({ works: false, because });
-    expect(tryCode(first, swapKeys(true), foundState(first))).toMatchObject({ works: true });
+  test("A loop that turns entries back is refused, unlike a later loop that deletes one", () => {
+    const twice = expect.stringMatching(/converts 2 of the entries twice[^]*\["north","2026-04"\]/);
+    expect(listFaults(tryCode(first, swapKeys(false), foundState(first)))).toContainEqual(twice);
+    expect(tryCode(first, swapKeys(true), foundState(first)).revisited).toBeUndefined();
   });
 
-  test("A loop that turns entries back passes with a warning if the declaration cannot show a mistake", () => {
-    const trial = tryCode(first, swapKeys(false, collection<number, [string, string]>()), foundState(first));
-    expect(trial).toMatchObject({ works: true, revisited: { count: 2 } });
-  });
-
-  test("A loop that restores the entries which it has put aside passes with a warning", () => {
+  test.each([
+    ["skips the entries that it has written", true],
+    ["writes them again unchanged", false],
+  ])("A loop that %s passes, but is named as not checked", (_, skips) => {
     const next = application("books", { totals }).upgradeFrom(
       first,
       { totals: "migrated" },
       {
         *migrate(state) {
           for (const [[month, name], cents] of state.totals.entries()) {
+            if (skips && month.startsWith("due ")) continue;
             state.totals.delete([month, name]);
-            if (!month.startsWith("aside ")) state.totals.set([`aside ${month}`, name], cents);
-            else state.totals.set([month.slice("aside ".length), name.replace("1st", "first")], cents);
+            state.totals.set([month.replace(/^2/, "due 2"), name], cents);
             yield;
           }
         },
       },
     );
-    expect(tryCode(first, next, foundState(first))).toMatchObject({ works: true, revisited: { count: 4 } });
-  });
-
-  test("A loop that works off its own entries passes with a warning", () => {
-    const next = application("books", { totals }).upgradeFrom(
-      first,
-      { totals: "migrated" },
-      {
-        *migrate(state) {
-          for (const [[month, name], cents] of state.totals.entries()) {
-            state.totals.delete([month, name]);
-            if (month.startsWith("2026")) state.totals.set([`due ${month}`, name], cents);
-            else state.totals.set([month.replace("due 2026", "2025"), name], cents);
-            yield;
-          }
-        },
-      },
-    );
-    expect(tryCode(first, next, foundState(first))).toMatchObject({ works: true, revisited: { count: 4 } });
-  });
-
-  test("A loop that skips its temporary entries passes with a warning if a later loop deletes them", () => {
-    const next = application("books", { totals }).upgradeFrom(
-      first,
-      { totals: "migrated" },
-      {
-        *migrate(state) {
-          for (const [[month, name], cents] of state.totals.entries()) {
-            if (month.startsWith("temporary ")) continue;
-            state.totals.set([`temporary ${month}`, name], cents);
-            state.totals.delete([month, name]);
-            yield;
-          }
-          for (const [[month, name], cents] of state.totals.entries()) {
-            state.totals.set([month.replace("temporary 2026", "2027"), name], cents);
-            state.totals.delete([month, name]);
-          }
-        },
-      },
-    );
-    expect(tryCode(first, next, foundState(first))).toMatchObject({ works: true, revisited: { count: 4 } });
+    const trial = tryCode(first, next, foundState(first));
+    expect([listFaults(trial), listFindings("unchecked", trial).at(-1)]).toEqual([
+      [],
+      expect.stringContaining("twice"),
+    ]);
   });
 
   test("A field that a conversion loses is named, although the first entries lack it", () => {
@@ -638,7 +591,7 @@ describe("The trial of a migration", () => {
       notes: (each) => next.parse(each),
     });
     const trials = [{ node: "a", trial: tryCode(before, after, foundState(before)) }];
-    expect(listTrialWarnings("it", trials)).toEqual([expect.stringMatching(/loses data: the field remark .* "777"/)]);
+    expect(listFaults(trials[0].trial)).toEqual(['it loses:\n  the field remark of notes, as in the entry "777"']);
     expect(describeUpgradeTrials("it", trials).join()).toContain('- remark: "late" vanishes');
   });
 });
@@ -656,15 +609,13 @@ describe("The trial of code that lacks a stored field", () => {
     expect([works, entryCheck?.misfits.examples.length]).toEqual([false, 9]);
   });
 
-  test("A schema of Zod 3.23 or older gets a warning", () => {
+  test("A schema of Zod 3.23 or older is checked, too", () => {
     const trial = tryCode(
       newer,
       defineShop({ safeParse: (value: unknown) => older.safeParse(value) } as never),
       foundState(newer),
     );
-    expect(listTrialWarnings("it", [{ node: "a", trial }])).toEqual([
-      expect.stringContaining("9 of the stored entries"),
-    ]);
+    expect([trial.works, trial.entryCheck?.misfits.count]).toEqual([false, 9]);
   });
 
   test("An entry with a surplus field and another fault holds up no fix of code that names only the first", () => {
@@ -672,9 +623,9 @@ describe("The trial of code that lacks a stored field", () => {
     expect(tryCode(first, next, foundState(first))).toMatchObject({ works: true });
   });
 
-  test("Code that ran before passes, unless the entries have another fault", () => {
+  test("Code that ran before is refused, because it would lose the field", () => {
     const goBack = (schema: z.ZodType) => tryCode(newer, defineShop(schema), foundState(newer), { hasRun: true });
-    expect(goBack(older)).toMatchObject({ works: true, entryCheck: { newerFields: { count: 9 } } });
+    expect(listFaults(goBack(older))).toEqual([expect.stringContaining("lacks fields that 9 of the entries have got")]);
     expect(goBack(older.extend({ fee: z.int().default(0) })).because).toContain("cannot go back");
   });
 });

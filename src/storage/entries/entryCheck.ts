@@ -3,8 +3,9 @@ import { isDeepStrictEqual } from "node:util";
 import { fromUtf8 } from "../../../base/bytes.ts";
 import type { EntryCheck } from "../../api/upgrade.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
-import { EARLY_SCHEMA_MARK } from "../../application/entrySchemas.ts";
+import { toHistoryName } from "../../application/history/entryVersions.ts";
 import { readStateNumber, toCountKey, toIndexPrefix } from "../../application/indexes.ts";
+import { splitCollections } from "../../application/libraryCollections.ts";
 import { MisfitList } from "./misfits.ts";
 import {
   askIndexValues,
@@ -29,8 +30,6 @@ interface CheckOptions {
   readonly listsAll?: boolean | undefined;
   /** Whether the chain has run the proposed code before. It then tolerates the fields that later code has added. */
   readonly goesBack?: boolean | undefined;
-  /** Whether the misfits that releases up to 0.7.0 do not find are listed apart. */
-  readonly isTolerant?: boolean;
 }
 
 /** Matches the problem of an entry that has a field which its schema lacks. Packed code of every release words it so. */
@@ -66,22 +65,18 @@ class EntryChecker {
   readonly #earlierMisfits: MisfitList;
   /** Undefined unless the chain goes back to earlier code. */
   readonly #newerFields: MisfitList | undefined;
-  readonly #isTolerant: boolean;
-  readonly #tolerated: MisfitList;
   readonly #unchecked = new Set<string>();
 
   constructor(
     proposed: Subject,
     loadInForce: () => Subject | undefined,
-    { onChecked, listsAll, goesBack, isTolerant = false }: CheckOptions,
+    { onChecked, listsAll, goesBack }: CheckOptions,
   ) {
     this.#proposed = proposed;
     this.#loadInForce = loadInForce;
     this.#onChecked = onChecked ?? (() => undefined);
     this.#misfits = new MisfitList(listsAll);
     this.#earlierMisfits = new MisfitList(listsAll);
-    this.#isTolerant = isTolerant;
-    this.#tolerated = new MisfitList(listsAll);
     this.#newerFields = goesBack ? new MisfitList(listsAll) : undefined;
   }
 
@@ -92,14 +87,16 @@ class EntryChecker {
       removed = [],
       valueSchemas = {},
       indexes = [],
+      versioned = [],
     } = application.describe?.(context.version) ?? {};
     if (collections === undefined) this.#unchecked.add("all entries, because the code describes no collections");
     const checked: EntryCheck["collections"][number][] = [];
     const withoutSchema: string[] = [];
+    const ofLibraries = [...splitCollections(collections ?? []).internal, ...versioned.map(toHistoryName)];
     for (const name of new Set(collections).difference(new Set(removed))) {
       const hasSchema = Object.hasOwn(valueSchemas, name);
       const own = indexes.flatMap((each) => (each.startsWith(`${name}.`) ? each.slice(name.length + 1) : []));
-      if (!hasSchema && this.#hasEntries(name)) withoutSchema.push(name);
+      if (!hasSchema && !ofLibraries.includes(name) && this.#hasEntries(name)) withoutSchema.push(name);
       if (hasSchema || own.length > 0) checked.push(this.#checkCollection(name, hasSchema, own));
     }
     if (collections !== undefined) this.#findAbandonedCollections(collections);
@@ -109,15 +106,14 @@ class EntryChecker {
       unchecked: [...this.#unchecked],
       misfits: this.#misfits.found,
       earlierMisfits: this.#earlierMisfits.found,
-      ...(this.#tolerated.found.count > 0 && { tolerated: this.#tolerated.found }),
       ...(this.#newerFields?.found.count && { newerFields: this.#newerFields.found }),
     };
   }
 
-  /** Finds the collections with a schema whose entries no code would reach, as after a renaming. */
+  /** Finds the collections whose entries no code would reach, as after a renaming. */
   #findAbandonedCollections(declared: readonly string[]): void {
     const inForce = this.#loadInForce();
-    for (const name of Object.keys(inForce?.application.describe?.(inForce.context.version).valueSchemas ?? {}))
+    for (const name of inForce?.application.describe?.(inForce.context.version).collections ?? [])
       if (!declared.includes(name) && this.#hasEntries(name))
         this.#add(`the collection ${name} has entries, but the code does not declare it`, false);
   }
@@ -168,7 +164,6 @@ class EntryChecker {
       if (answer === null) return [];
       const text = describeSchemaMisfit(prefix + key, answer);
       if (this.#newerFields && SURPLUS_FIELD_PATTERN.test(answer)) this.#newerFields.add(text);
-      else if (this.#isTolerant && answer.endsWith(EARLY_SCHEMA_MARK)) this.#tolerated.add(text);
       else return { key, answer, text };
       return [];
     });

@@ -1,0 +1,116 @@
+/**
+ * Finds out whether a migration carries a stored value over, in whatever form. The probe runs the migration again with
+ * another value in its place. If all entries end the same, nothing of the value remains.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { equalBytes } from "../../../base/bytes.ts";
+import type { Scheduler, StateAccess, StateView } from "../../../chain/execution/application.ts";
+import { NodeFault } from "../../../chain/nodeFault.ts";
+import { State } from "../../../chain/state/state.ts";
+import { isEntryKey } from "../../application/indexes.ts";
+import { decodeJson } from "../../application/json.ts";
+import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
+import type { Subject } from "../../storage/entries/entryQueries.ts";
+
+/** The probes on the whole state may repeat this many writes together, but a few are always made. */
+const WHOLE_PROBES = { writes: 100_000, least: 4 } as const;
+const IDLE_SCHEDULER: Scheduler = { schedule: () => undefined, cancel: () => false, retry: () => false };
+
+export interface ProbeSetting {
+  readonly proposed: Subject;
+  readonly stored: StateView;
+  /** The collections in which a value does not count as carried over: histories and removed collections. */
+  readonly ignored: ReadonlySet<string>;
+  /** The number of writes of a migration in one step; undefined for one in the background. */
+  readonly writes: number | undefined;
+  readonly onStep: () => void;
+}
+
+interface Outcome {
+  readonly state: StateView;
+  readonly written: ReadonlySet<string>;
+  readonly hasThrown: boolean;
+}
+
+export class MigrationProbe {
+  readonly #setting: ProbeSetting;
+  #wholeProbesLeft: number;
+  #wholeOutcome: Outcome | undefined;
+  /** Whether some value has needed the whole state to leave its trace. */
+  #isIndirect = false;
+  /** Whether a value counts as carried over only because no probe on the whole state was left. */
+  hasAssumed = false;
+
+  constructor(setting: ProbeSetting) {
+    this.#setting = setting;
+    const { writes } = setting;
+    this.#wholeProbesLeft = writes === undefined ? 0 : Math.max(WHOLE_PROBES.least, WHOLE_PROBES.writes / (writes + 1));
+  }
+
+  /**
+   * Whether the migration ends differently if an entry has one of some other values.
+   * @param variants undefined stands for the entry's absence
+   * @param isExpected whether the loss is declared, which saves its confirmation
+   */
+  dependsOn(key: string, variants: readonly (Uint8Array | undefined)[], isExpected: boolean): boolean {
+    const { stored } = this.#setting;
+    const value = stored.get(key) as Uint8Array;
+    const differs = (base: StateView, usual: Outcome) =>
+      variants.some((variant) => !haveSameEntries(usual, this.#migrate(base, key, variant)));
+    // A state in which loops find only this entry is enough for nearly all migrations, and takes no time.
+    const alone: StateView = {
+      get: (each) => stored.get(each),
+      range: (start, end) => (start <= key && (end === undefined || key < end) ? [{ key, value }] : []),
+    };
+    if (differs(alone, this.#migrate(alone, key, value))) return true;
+    // A generator may reach the entry from another one, or through an index.
+    if (isExpected) return false;
+    if (this.#wholeProbesLeft-- <= 0) return (this.hasAssumed = this.#isIndirect);
+    const isCarried = differs(stored, (this.#wholeOutcome ??= this.#migrate(stored, key, value)));
+    this.#isIndirect ||= isCarried;
+    return isCarried;
+  }
+
+  #migrate(base: StateView, key: string, value: Uint8Array | undefined): Outcome {
+    const { proposed, ignored, writes, onStep } = this.#setting;
+    const { height, time, version, rules } = proposed.context;
+    const state = new State(base, height - 1);
+    state.beginBlock(height);
+    if (value === undefined) state.delete(key);
+    else state.put(key, value);
+    const written = new Set<string>();
+    const note = (place: string): string => {
+      if (isEntryKey(place) && !ignored.has(place.slice(0, place.indexOf("\0")))) written.add(place);
+      return place;
+    };
+    const access: StateAccess = {
+      get: (place) => state.get(place),
+      range: (...bounds) => state.range(...bounds),
+      put: (place, bytes) => state.put(note(place), bytes),
+      delete: (place) => state.delete(note(place)),
+    };
+    // Without a scheduler, every migration runs in one step.
+    const place = { height, time, scheduler: writes === undefined ? undefined : IDLE_SCHEDULER };
+    const run = (): void => {
+      const steps = proposed.application.prepare?.(access, version, rules, place);
+      while (steps?.next().done === false) onStep();
+    };
+    try {
+      onStep();
+      redirectConsole(() => undefined, run);
+      return { state, written, hasThrown: false };
+    } catch (error) {
+      if (error instanceof NodeFault) throw error;
+      return { state, written, hasThrown: true };
+    }
+  }
+}
+
+/** The order of an entry's fields makes no difference. */
+function haveSameEntries(one: Outcome, other: Outcome): boolean {
+  const isSame = (key: string): boolean => {
+    const [a, b] = [one.state.get(key), other.state.get(key)];
+    return a && b ? equalBytes(a, b) || isDeepStrictEqual(decodeJson(a), decodeJson(b)) : a === b;
+  };
+  return one.hasThrown === other.hasThrown && one.written.union(other.written).values().every(isSame);
+}

@@ -1,0 +1,224 @@
+/** The trial refuses an upgrade that loses stored data, unless its source declares the loss. */
+import { describe, expect, test } from "vitest";
+import { z } from "zod";
+import * as v1 from "../../../src/accounts/v1/index.ts";
+import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
+import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
+import { application, type Collection, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
+import { describeRefusingFindings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
+import { listTrialFindings } from "../../../src/governance/trialFindings.ts";
+import { keyOf, testChain } from "../../../tools/sim/testing.ts";
+import { foundState, listFindings, tryCode } from "./trialFixture.ts";
+
+const listLosses = ({ losses = [] }: UpgradeTrial) => losses.map(({ kind, name }) => `${kind} ${name}`);
+const describeRefusal = (trial: UpgradeTrial) =>
+  describeRefusingFindings(listTrialFindings("it", [{ node: "a", trial }]).filter(({ kind }) => kind === "harm"));
+
+/** Checks the losses of an upgrade, and that it passes exactly if it has the declaration which its refusal prints. */
+function expectLosses(tryWith: (options: { loses?: never }) => UpgradeTrial, expected: readonly string[]): void {
+  const trial = tryWith({});
+  expect([trial.because, listLosses(trial)]).toEqual([undefined, expected]);
+  if (expected.length === 0) return expect(listFindings("harm", trial)).toEqual([]);
+  const printed = describeRefusal(trial).split("\n").at(-1) as string;
+  const declared = tryWith(JSON.parse(printed.replaceAll(/(\w+): /g, '"$1": ')));
+  expect([listFindings("harm", declared), listLosses(declared)]).toEqual([[], expected]);
+}
+
+const makePayee = (id: number) => ({
+  name: `payee ${id}`,
+  iban: `DE${id}`,
+  euros: id,
+  kind: id % 2 === 0 ? "silver" : "gold",
+  isBarred: false,
+  address: { street: `road ${id}`, city: `town ${id}` },
+  lines: [{ cents: id, note: "n" }],
+  remark: null,
+});
+type Payee = ReturnType<typeof makePayee>;
+
+const defineBooks = (entries: number) =>
+  application("books", { payees: collection<object>(), totals: collection<object>() }).genesis(z.null(), (_, state) => {
+    for (let id = 0; id < entries; id++) state.payees.set(`${100 + id}`, makePayee(id));
+    state.totals.set("all", { euros: 5 });
+  });
+
+describe.each([
+  ["in one step", 4],
+  ["in the background", 510],
+])("A conversion %s", (_, entries) => {
+  test.each<[string, (payee: Payee) => object, string[]]>([
+    ["adds a field", (payee) => ({ ...payee, isActive: true }), []],
+    ["renames a field", ({ iban, ...rest }) => ({ ...rest, account: iban }), []],
+    ["renames and converts a field", ({ euros, ...rest }) => ({ ...rest, cents: 100 * euros }), []],
+    ["turns two values into a flag", ({ kind, ...rest }) => ({ ...rest, isGold: kind === "gold" }), []],
+    ["leaves out a flag that is off", ({ isBarred, ...rest }) => ({ ...rest, ...(isBarred && { isBarred }) }), []],
+    ["joins two fields", (payee) => ({ ...payee, address: `${payee.address.street}, ${payee.address.city}` }), []],
+    ["leaves out a field that is null", ({ remark: _remark, ...rest }) => rest, []],
+    ["forgets a field", ({ iban: _iban, ...rest }) => rest, ["iban"]],
+    ["forgets a field and adds another", ({ iban: _iban, ...rest }) => ({ ...rest, isActive: true }), ["iban"]],
+    ["forgets a field and renames another", ({ iban: _iban, euros, ...rest }) => ({ ...rest, sum: euros }), ["iban"]],
+    ["forgets a field of some entries", (each) => ({ ...each, iban: each.kind === "gold" ? each.iban : "" }), ["iban"]],
+    ["overwrites a flag", (payee) => ({ ...payee, isBarred: true }), ["isBarred"]],
+    ["keeps a part of an object", (payee) => ({ ...payee, address: payee.address.city }), ["address.street"]],
+    ["forgets a field in a list", (each) => ({ ...each, lines: [{ cents: each.lines[0].cents }] }), ["lines.*.note"]],
+  ])("that %s", (_title, convert, lost) => {
+    const first = defineBooks(entries);
+    const tryWith = (options: object) =>
+      tryCode(first, defineBooks(0).upgradeFrom(first, { payees: convert as never }, options), foundState(first));
+    expectLosses(
+      tryWith,
+      lost.map((field) => `fields payees.${field}`),
+    );
+  });
+});
+
+describe("A generator", () => {
+  type State = Record<"payees" | "partners", Collection<Payee>> & { totals: Collection<object> };
+  const moveEach =
+    (to: (key: string, payee: Payee) => [string, object] | undefined, deletes = true) =>
+    ({ payees, partners }: State) => {
+      for (const [key, payee] of payees.entries()) {
+        const moved = to(key, payee);
+        if (moved) partners.set(moved[0], moved[1] as Payee);
+        if (deletes) payees.delete(key);
+      }
+    };
+  const fetchAll = ({ payees, totals }: State) => {
+    const all = Array.from({ length: 30 }, (_, id) => payees.get(`${100 + id}`) ?? null);
+    for (const [key, total] of Array.from(totals.entries()))
+      for (const [at, each] of all.entries()) totals.set(key + at, { ...total, each });
+  };
+
+  test.each<[string, (state: State) => void, string[]]>([
+    ["renames a collection", moveEach((key, payee) => [key, payee]), []],
+    ["copies a removed collection", moveEach((key, payee) => [key, payee], false), []],
+    ["moves a field into the key", moveEach((_, { iban, ...rest }) => [iban, rest]), []],
+    ["reaches the entries from another collection", fetchAll, []],
+    ["leaves the entries behind", () => undefined, ["entries payees"]],
+    ["deletes the entries", moveEach(() => undefined), ["entries payees"]],
+    ["drops the last entry", moveEach((key, payee) => (key === "129" ? undefined : [key, payee])), ["entries payees"]],
+    ["gives two entries one key", moveEach((key, payee) => [key.replace("129", "128"), payee]), ["entries payees"]],
+    ["forgets a field", moveEach((key, { iban: _iban, ...rest }) => [key, rest]), ["fields payees.iban"]],
+  ])("that %s", (_, run, lost) => {
+    const first = defineBooks(30);
+    const migrate = function* (state: never) {
+      yield run(state);
+    };
+    const define = (options: object) =>
+      application("books", { partners: collection<object>(), totals: collection<object>() }).upgradeFrom(
+        first,
+        { payees: "removed" },
+        { migrate, ...options },
+      );
+    expectLosses((options) => tryCode(first, define(options), foundState(first)), lost);
+  });
+});
+
+test("A declaration covers the fields within its own, and only the upgrade to its version", () => {
+  const first = defineBooks(2);
+  const drop = (field: string) => ({ payees: (payee: object) => ({ ...payee, [field]: undefined }) });
+  const second = defineBooks(0).upgradeFrom(first, drop("address"), {
+    loses: { fields: ["payees.address", "payees.iban"] },
+  });
+  expect(listFindings("harm", tryCode(first, second, foundState(first)))).toEqual([]);
+  const third = defineBooks(0).upgradeFrom(second, drop("iban"));
+  expect(describeRefusal(tryCode(second, third, testChain(first, { trusted: true }).upgrade(second)))).toContain(
+    '{ loses: { fields: ["payees.iban"] } }',
+  );
+  // @ts-expect-error: the previous version has no such collection
+  defineBooks(0).upgradeFrom(first, {}, { loses: { fields: ["payers.iban"] } });
+  // @ts-expect-error: the previous version has no such operation
+  defineBooks(0).upgradeFrom(first, {}, { loses: { requests: ["pay"] } });
+  expect(() => defineBooks(0).upgradeFrom(first, {}, { loses: ["payees"] as never })).toThrow("lists of names");
+});
+
+test("An overdue call that deletes an entry is not taken for a loss of the migration", () => {
+  const define = () =>
+    defineBooks(2_000)
+      .operation("purge", z.object({}), onlyScheduled, (_, { payees }) => void payees.delete("100"))
+      .operation("plan", z.object({}), (_, _state, { schedule, time }) => schedule("purge", time + 9, "purge", {}));
+  const first = define();
+  const chain = testChain(first, { trusted: true });
+  chain.as("ann").plan({});
+  const next = define().upgradeFrom(first, { payees: (payee) => ({ ...payee, isActive: true }) });
+  expect(listFindings("harm", tryCode(first, next, chain, { time: chain.time + 99 }))).toEqual([]);
+});
+
+describe("With accounts,", () => {
+  const organisations = { north: { title: "Ltd", admins: { ann: keyOf("ann"), bob: keyOf("bob") } } };
+  const defineDesk = ({ roles = ["clerk"], role = "admin", input = z.object({}) as z.ZodType } = {}) =>
+    application("desk", {})
+      .use(accounts({ organisations, roles }))
+      .operation("pay", z.object({}), approvedBy([{ role: "admin" }, { role }]), () => undefined)
+      .operation("rent", input, onlyScheduled, () => fail("CLOSED", "the desk is closed"))
+      .operation("plan", z.object({}), allow(), (_, _state, { schedule, time }) =>
+        schedule("rent", time + 9, "rent", {}),
+      );
+  const begin = () => {
+    const first = defineDesk();
+    return { first, chain: testChain(first, { trusted: true }) };
+  };
+
+  test("a role is lost only while an account holds it", () => {
+    const { first, chain } = begin();
+    const tryWith = (options: object) =>
+      tryCode(first, defineDesk({ roles: [] }).upgradeFrom(first, {}, options), chain);
+    expectLosses(tryWith, []);
+    chain.as("ann").addAccount({ name: "carl", roles: ["clerk"], key: keyOf("carl") });
+    expectLosses(tryWith, ["roles clerk"]);
+    expect(describeRefusal(tryCode(first, defineDesk({ roles: [] }), chain))).toMatch(
+      /north\/carl holds\nOnly a new version/,
+    );
+    const second = defineDesk({ roles: [] });
+    expect(listLosses(tryCode(second, defineDesk({ roles: ["other"] }), chain.upgrade(second)))).toEqual([]);
+  });
+
+  test("a waiting request is lost unless the new version keeps it, and Cairn's own collections get no remark", () => {
+    const { first, chain } = begin();
+    chain.as("ann").pay({});
+    expectLosses((options) => tryCode(first, defineDesk().upgradeFrom(first, {}, options), chain), ["requests pay"]);
+    const kept = tryCode(first, defineDesk().upgradeFrom(first, {}).use(keepRequests()), chain);
+    expect(listTrialFindings("it", [{ node: "a", trial: kept }])).toEqual([]);
+  });
+
+  test("a waiting request is lost if it would need another role, also without a new version", () => {
+    const { first, chain } = begin();
+    chain.as("ann").pay({});
+    const [fix, next] = [
+      defineDesk({ role: "clerk" }),
+      defineDesk({ role: "clerk" }).upgradeFrom(first, {}).use(keepRequests()),
+    ];
+    for (const code of [fix, next])
+      expect(listFindings("harm", tryCode(first, code, chain))).toEqual([
+        "it loses:\n  1 of the waiting requests of pay, whose input or parties change",
+      ]);
+    expect(listLosses(tryCode(fix, defineDesk({ role: "clerk" }), chain.upgrade(fix)))).toEqual([]);
+  });
+
+  test("a waiting request of accounts/v1 is lost with a new version", () => {
+    const define = () =>
+      application("desk", {})
+        .use(v1.accounts({ organisations }))
+        .operation("pay", z.object({}), v1.approvedBy(2, "admin"), () => undefined);
+    const first = define();
+    const chain = testChain(first, { trusted: true });
+    chain.as("ann").pay({});
+    expectLosses((options) => tryCode(first, define().upgradeFrom(first, {}, options), chain), ["requests pay"]);
+  });
+
+  test.each([
+    ["waiting", 0],
+    ["failed", 99],
+  ])("a %s call that the code refuses is lost, but holds up no later code", (_, ms) => {
+    const { first, chain } = begin();
+    chain.as("ann").plan({});
+    chain.time += ms;
+    const input = z.object({ cents: z.int() });
+    expectLosses(
+      (options) => tryCode(first, defineDesk({ input }).upgradeFrom(first, {}, options), chain),
+      ["calls rent"],
+    );
+    const second = defineDesk({ input });
+    expect(listFindings("harm", tryCode(second, defineDesk({ input }), chain.upgrade(second)))).toEqual([]);
+  });
+});
