@@ -8,6 +8,14 @@ export function looksLikeSeconds(time: number | undefined): time is number {
   return time !== undefined && time > 0 && time < PLAUSIBLE_TIME_MIN_MS;
 }
 
+/** Whether a time must be in seconds, because the chain's own clock is not in 1970, as that of a test can be. */
+export function isTimeInSeconds(
+  time: number | undefined,
+  chain: { readonly time: number } | undefined,
+): time is number {
+  return looksLikeSeconds(time) && chain !== undefined && chain.time >= PLAUSIBLE_TIME_MIN_MS;
+}
+
 export function describeTimeInSeconds(subject: string, time: number): string {
   return `${subject}: time ${time} is in 1970. Give it in milliseconds since the epoch, not in seconds`;
 }

@@ -23,9 +23,24 @@ export type TransactionChangesAnswer = AnswerOf<typeof transactionChangesSchema>
 const limit = wholeNumber(1, KV_LIMIT).default(100).meta({ example: "20" });
 const anyNumber = wholeNumber(0, Number.MAX_SAFE_INTEGER);
 
+/** The parameters that say which block a height means on a recovered chain. */
+export const recoveredHeightParams = {
+  chainId: hex
+    .optional()
+    .meta({ description: "the chain whose block height names; a recovered chain needs it", example: EXAMPLE_ID }),
+  applicationHeight: anyNumber.optional().meta({
+    description: "in place of height: a height as operations and versions have it, which counts on across recoveries",
+    example: "2",
+  }),
+};
+
 const versionSchema = z.object({
   number: count.describe("the versions of an entry count from 1"),
   height: height.describe("as operations see it: after a recovery it includes the blocks of the earlier chain"),
+  block: z
+    .object({ chainId: hex, height })
+    .optional()
+    .describe("the block as its own chain counts it; absent if it precedes the last two recoveries"),
   time: time.optional().describe("absent for the genesis"),
   transaction: hex.optional().describe("absent for the genesis and for migrations"),
   operation: z.string().optional(),
@@ -55,7 +70,9 @@ const entryHistorySchema = z.object({
   since: z
     .object({ height, time })
     .optional()
-    .describe("the migration with which the history begins, if the collection is older"),
+    .describe(
+      "the migration with which the history begins, if that is later than the collection's creation; its height is as operations see it",
+    ),
   height: height.describe("height of the state that was read"),
   warning: z.string().optional().describe("present if key has another form than the stored keys"),
 });
@@ -77,6 +94,7 @@ export const entryHistoryRoute = route({
     key: z.string().meta({ description: 'JSON of the key, such as "a" or ["ann",2]', example: '"a"' }),
     before: anyNumber.optional().meta({ description: "only versions with lower numbers", example: "3" }),
     height: anyNumber.optional().meta({ description: "only versions up to this block", example: "2" }),
+    ...recoveredHeightParams,
     time: timeParameter
       .optional()
       .meta({ description: "only versions up to this time: ms, or ISO 8601", example: "2026-03-17T12:00:00Z" }),
@@ -89,6 +107,7 @@ export const entryHistoryRoute = route({
       {
         number: 1,
         height: 2,
+        block: { chainId: EXAMPLE_ID, height: 2 },
         time: 1773748800000,
         transaction: EXAMPLE_ID,
         operation: "give",
@@ -100,7 +119,7 @@ export const entryHistoryRoute = route({
     next: null,
     height: 2,
   },
-  errors: ["NO_HISTORY", "BEFORE_HISTORY", "BEHIND", "BUSY"],
+  errors: ["NO_HISTORY", "BEFORE_HISTORY", "AMBIGUOUS_HEIGHT", "OTHER_CHAIN", "BEHIND", "BUSY"],
 });
 
 const transactionChangesSchema = z.object({

@@ -317,13 +317,20 @@ export const ERRORS = {
   },
   NO_HISTORY: {
     status: 404,
-    meaning: "The application has no collection of this name that is `versioned()`.",
+    meaning:
+      "The application has no collection of this name that is `versioned()`, or had removed it by that height or time.",
     example: "users keeps no history; collections that do: assets",
   },
   BEFORE_HISTORY: {
     status: 400,
-    meaning: "The collection began to keep its history after this height or time.",
+    meaning:
+      "The collection's history begins after this height or time, with an upgrade that switched it on or changed its keys.",
     example: "the history of assets begins with block 812",
+  },
+  AMBIGUOUS_HEIGHT: {
+    status: 400,
+    meaning: "A history got a plain height on a recovered chain. Add `chainId`, or give `applicationHeight` or `time`.",
+    example: "height: this chain was recovered",
   },
   UNKNOWN_QUERY: {
     status: 404,

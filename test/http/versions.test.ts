@@ -24,7 +24,11 @@ const ASSETS = application("assets", {
 
 /** A node whose state was written by these transactions, one in each block. */
 function nodeWith(...transactions: readonly (readonly unknown[])[][]): FakeNode {
-  const node = new FakeNode(testGenesis({ application: { name: "assets", initialState: {} } }));
+  return nodeOf({}, ...transactions);
+}
+
+function nodeOf(genesis: Record<string, unknown>, ...transactions: readonly (readonly unknown[])[][]): FakeNode {
+  const node = new FakeNode(testGenesis({ time: 1, application: { name: "assets", initialState: {} }, ...genesis }));
   node.description = ASSETS.describe();
   const state = {
     get: (key: string) => node.state.get(key)?.value,
@@ -109,6 +113,60 @@ describe("The history of an entry", () => {
     const node = nodeWith(...Array.from("abcdefghi", (letter) => [["assets", "a", letter.repeat(1024 * 1024)]]));
     const { versions, next } = await get(HISTORY, node);
     expect([versions.length, next]).toEqual([8, 2]);
+  });
+});
+
+test("A time in seconds is refused", async () => {
+  const node = nodeOf({ time: Date.UTC(2026, 0) }, [["assets", "a", 1]]);
+  for (const path of ['/history?key="a"&', "?"])
+    expect((await get(`/v1/collections/assets${path}time=1800000000`, node)).error.message).toContain("not in seconds");
+});
+
+describe("After two recoveries", () => {
+  const EARLIER = "ee".repeat(32);
+  const state = { parts: 1, root: EARLIER };
+  // The first chain has kept two blocks, and so has the second. Each block has written its height as operations see it.
+  const continues = { chainId: EARLIER, height: 2, id: EARLIER, applicationHeight: 4, state };
+  const node = nodeOf(
+    { continues, application: { name: "assets" } },
+    ...[1, 2, 3, 4, 5, 6].map((height) => [["assets", "a", height]]),
+  );
+  for (let i = 0; i < 2; i++) node.add();
+  node.finalize();
+  const read = async (query: string) => {
+    const [one, all] = [
+      await get(`/v1/collections/assets/history?key="a"&${query}`, node),
+      await get(`/v1/collections/assets?${query}`, node),
+    ];
+    return [one.error?.code ?? one.versions[0].value, all.error?.code ?? all.entries[0].value];
+  };
+
+  test.each([
+    ["height=1", "AMBIGUOUS_HEIGHT"],
+    ["height=5", "AMBIGUOUS_HEIGHT"],
+    ["height=1&chainId=OWN", 5],
+    ["height=3&chainId=OWN", "BEHIND"],
+    ["height=1&chainId=EARLIER", 3],
+    ["height=3&chainId=EARLIER", "OTHER_CHAIN"],
+    [`height=1&chainId=${ANN}`, "OTHER_CHAIN"],
+    ["applicationHeight=1", 1],
+    ["applicationHeight=5", 5],
+    ["applicationHeight=5&height=5", "INVALID_REQUEST"],
+    ["chainId=OWN", "INVALID_REQUEST"],
+  ])("%s gives %s", async (query, expected) => {
+    expect(await read(query.replace("OWN", node.chainId).replace("EARLIER", EARLIER))).toEqual([expected, expected]);
+  });
+
+  test("a version names its block as that block's chain counts", async () => {
+    const { versions } = await get('/v1/collections/assets/history?key="a"', node);
+    expect(versions.map(({ height, block }: Record<string, unknown>) => [height, block])).toEqual([
+      [6, { chainId: node.chainId, height: 2 }],
+      [5, { chainId: node.chainId, height: 1 }],
+      [4, { chainId: EARLIER, height: 2 }],
+      [3, { chainId: EARLIER, height: 1 }],
+      [2, undefined],
+      [1, undefined],
+    ]);
   });
 });
 

@@ -7,7 +7,7 @@ import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VERSION_KEY } from "../indexes.ts";
 import type { Parts } from "../parts.ts";
 import { validate } from "../schema.ts";
-import { adaptLibraryToRules } from "../storedInputs.ts";
+import { adaptLibraryToRules, library } from "../storedInputs.ts";
 import { Migrator } from "../upgrading/migrator.ts";
 import { MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { migrateInOneStep, runMigrationSteps, type MigrationSteps, type Upgrade } from "../upgrading/upgrade.ts";
@@ -38,7 +38,7 @@ export function initializeState(
     return;
   }
   if (definition.previous !== undefined) access.put(VERSION_KEY, utf8(String(version)));
-  states.scope = undefined;
+  states.scope = library.context = undefined;
   states.recorder.begin({ height: 0, version });
   for (const name of listVersionedCollections(definition.parts)) states.recorder.beginHistory(access, name, true);
   const state = states.getState(access, 1);

@@ -1,6 +1,6 @@
 /** Combines a stored history version with its converted value, for applications and clients. */
 import type { Conversion } from "./versionConversion.ts";
-import type { Moment, Version, VersionRange } from "./entryVersions.ts";
+import type { Version, VersionRange } from "./entryVersions.ts";
 
 export function applyConversion(stored: Version, { converted, unconverted }: Conversion): Version {
   if (converted === undefined && unconverted === undefined) return stored;
@@ -10,9 +10,9 @@ export function applyConversion(stored: Version, { converted, unconverted }: Con
 }
 
 /** Describes why an argument names no moment; undefined if it has a height or a time. */
-export function findMomentFault(method: string, moment: Moment): string | undefined {
-  const { height, time } = Object(moment) as VersionRange;
-  if ((height ?? time ?? null) !== null) return undefined;
+export function findMomentFault(method: string, moment: VersionRange): string | undefined {
+  const { height, applicationHeight, time } = Object(moment) as VersionRange;
+  if ((height ?? applicationHeight ?? time ?? null) !== null) return undefined;
   return `${method} takes { height } or { time }, such as { time: date.getTime() }`;
 }
 

@@ -5,7 +5,7 @@
  * assets_history\0 KEY NUMBER: a version; an entry's versions count from 1
  * assets_history#\0 KEY: number of the entry's versions
  * assets_history.transaction\0 ID KEY NUMBER: index of the versions by transaction
- * assets_history#since\0: the block from which the history is complete
+ * assets_history#since\0: the blocks between which the history is complete
  * assets_history#deferred\0: the upgrade whose versions are still being written
  * assets_history#spared\0 VERSION: this version's migration generator did not change the collection
  *
@@ -21,7 +21,10 @@ import { encodeKey, type Key } from "../key.ts";
 export interface Version<V = unknown> {
   /** The versions of an entry count from 1. */
   readonly number: number;
-  /** Height and time (ms) of the block, as operations see them. The genesis has the height 0 and no time. */
+  /**
+   * Height and time (ms) of the block, as operations see them, so `asOf` takes this height as `applicationHeight`. The
+   * genesis has the height 0 and no time.
+   */
   readonly height: number;
   readonly time?: number;
   /** Id of the transaction; absent for the genesis and for migrations. */
@@ -47,8 +50,11 @@ export interface Version<V = unknown> {
   readonly unconverted?: string;
 }
 
-/** A point in a history: the end of the block at a height, or a time in ms since the epoch. */
-export type Moment = { readonly height: number } | { readonly time: number };
+/**
+ * A point in a history: a time in ms since the epoch, or the end of a block. `applicationHeight` is a height as
+ * operations see it, which counts on across recoveries. A plain `height` fails with AMBIGUOUS_HEIGHT on a recovered chain.
+ */
+export type Moment = { readonly time: number } | { readonly applicationHeight: number } | { readonly height: number };
 
 /** Filters for reading an entry's versions. A version must match all fields that are set. */
 export interface VersionRange {
@@ -56,9 +62,13 @@ export interface VersionRange {
   readonly before?: number | undefined;
   /** Only versions written up to this height or time. The first result is then the entry's state at that point. */
   readonly height?: number | undefined;
+  readonly applicationHeight?: number | undefined;
   readonly time?: number | undefined;
   readonly limit?: number | undefined;
 }
+
+/** A range whose `height` is known to be one that operations see. */
+export type StoredRange = Omit<VersionRange, "applicationHeight">;
 
 /** The methods that a `versioned()` collection adds for reading past values. */
 export interface History<V, K extends Key> {
@@ -66,7 +76,7 @@ export interface History<V, K extends Key> {
   history(key: K, range?: VersionRange): IterableIterator<Version<V>>;
   /**
    * Returns an entry's value at a past height or time, in the current format; undefined if it did not exist. Fails with
-   * OLD_FORM if the value cannot be converted to that format.
+   * BEFORE_HISTORY if the history begins later, and with OLD_FORM if the value cannot be converted to that format.
    */
   asOf(key: K, moment: Moment): V | undefined;
 }
@@ -75,6 +85,14 @@ export interface History<V, K extends Key> {
 export interface HistoryStart {
   readonly height: number;
   readonly time?: number;
+}
+
+/** The start of a history, with what upgrades have done to it. */
+export interface HistoryBounds extends HistoryStart {
+  /** The application version with which the history began anew, because keys may have had another meaning before. */
+  readonly restartedBy?: number;
+  /** The block of the upgrade that removed the collection. */
+  readonly end?: HistoryStart;
 }
 
 /** Returns the name of the collection that stores the history of `collection`. */
@@ -108,9 +126,9 @@ export function toTransactionPrefix(collection: string, id: string): string {
 }
 
 /** Reads the block at which a collection's history begins; undefined if it has not begun. */
-export function readHistoryStart(state: StateView, collection: string): HistoryStart | undefined {
+export function readHistoryStart(state: StateView, collection: string): HistoryBounds | undefined {
   const stored = state.get(toHistoryStartKey(collection));
-  return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as HistoryStart);
+  return stored === undefined ? undefined : (JSON.parse(fromUtf8(stored) as string) as HistoryBounds);
 }
 
 /** The stored versions of one entry. */
@@ -154,9 +172,9 @@ export class EntryVersions<V = unknown> {
 
   /**
    * Lists an entry's versions, newest first.
-   * @throws TransactionFailed BEFORE_HISTORY for a moment before the history began
+   * @throws TransactionFailed BEFORE_HISTORY or NO_HISTORY for a moment outside the history
    */
-  *newestFirst({ before = Infinity, height, time, limit = Infinity }: VersionRange): IterableIterator<Version<V>> {
+  *newestFirst({ before = Infinity, height, time, limit = Infinity }: StoredRange): IterableIterator<Version<V>> {
     const last = Math.min(this.count(), Math.ceil(before) - 1);
     const isAll = height === undefined && time === undefined;
     const first = isAll ? last : this.#findLastVersionUpTo(last, height ?? Infinity, time ?? Infinity);
@@ -171,8 +189,14 @@ export class EntryVersions<V = unknown> {
     const since = readHistoryStart(this.#state, this.collection);
     if (since === undefined || (since.time !== undefined && isLater(since))) {
       const begins = since === undefined ? "the next version of the application" : `block ${since.height}`;
-      throw new TransactionFailed("BEFORE_HISTORY", `the history of ${this.collection} begins with ${begins}`);
+      const why = since?.restartedBy ? `, in which version ${since.restartedBy} gave its entries new keys` : "";
+      throw new TransactionFailed("BEFORE_HISTORY", `the history of ${this.collection} begins with ${begins}${why}`);
     }
+    if (since.end !== undefined && !isLater(since.end))
+      throw new TransactionFailed(
+        "NO_HISTORY",
+        `an upgrade has removed ${this.collection} in block ${since.end.height}`,
+      );
     return this.findLast(last, isLater);
   }
 

@@ -57,14 +57,18 @@ export interface Conversion {
 /**
  * Passes a value through the converters of all later versions. The failure texts can appear in receipts, so they must
  * not change.
+ * @param restartedBy the application version that gave the entries new keys, if one did
  */
 export function convertVersion(
   state: StateView,
   versions: EntryVersions,
   stored: Version,
   changes: readonly FormChange[],
+  restartedBy = 0,
 ): Conversion {
   let { applicationVersion = 1 } = stored;
+  if (!stored.deleted && applicationVersion < restartedBy && !survivedUpgrade(versions, stored, restartedBy))
+    return { unconverted: `version ${restartedBy} gave the entries new keys, so this value may be of another entry` };
   if (stored.deleted || applicationVersion >= (changes.at(-1)?.version ?? 0)) return {};
   const original = JSON.stringify(stored.value);
   let text = original;

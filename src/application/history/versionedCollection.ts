@@ -1,10 +1,12 @@
 /** A collection that keeps the versions of its entries. */
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { describeTimeInSeconds, isTimeInSeconds } from "../../../base/epochTime.ts";
 import { type StateAccess, type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
 import { FORM_RULES, MOMENT_RULES, RULES_VERSION } from "../../../chain/versions.ts";
 import { StoredCollection } from "../collection.ts";
 import type { Kept } from "../indexes.ts";
 import { encodeKey, type Key, KEY_MAX_BYTES } from "../key.ts";
+import { library } from "../storedInputs.ts";
 import { type Conversion, convertVersion, type FormChange, toUnchangedMarkerKey } from "./versionConversion.ts";
 import { toDeferredVersionsKey, findPendingVersion, recordPendingVersion } from "./pendingVersions.ts";
 import type { HistoryRecorder } from "./historyRecorder.ts";
@@ -14,6 +16,8 @@ import {
   type HistoryPrefixes,
   toHistoryPrefixes,
   type Moment,
+  readHistoryStart,
+  type StoredRange,
   type Version,
   type VersionRange,
   EntryVersions,
@@ -42,6 +46,8 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
   readonly #deferralKey: string;
   readonly #needsMoment: boolean;
   #isWritten = false;
+  /** Whether a write through this object has made a new entry. */
+  hasAddedEntries = false;
 
   /**
    * @param recorder writes the history; if undefined, writes record no history versions
@@ -66,16 +72,38 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
 
   history(key: K, range: VersionRange = {}): IterableIterator<Version<V>> {
     const versions = this.#openEntryVersions(encodeKey(key));
-    const stored = versions.newestFirst(range);
-    return (this.#changes?.length ? this.#convertVersions(versions, stored) : stored) as IterableIterator<Version<V>>;
+    const stored = versions.newestFirst(this.#checksReads ? this.#resolveRange(range) : range);
+    return (this.#changes ? this.#convertVersions(versions, stored) : stored) as IterableIterator<Version<V>>;
+  }
+
+  /** False in the operations of old blocks, which must keep their results. Queries have no recorder. */
+  get #checksReads(): boolean {
+    return library.protectsWaitingWork || this.#recorder === undefined;
+  }
+
+  #resolveRange(range: VersionRange): StoredRange {
+    const { height, applicationHeight, time } = range;
+    if (isTimeInSeconds(time, library.context))
+      throw new TransactionFailed("INVALID_INPUT", describeTimeInSeconds(this.#name, time));
+    if (applicationHeight !== undefined) {
+      if (height !== undefined) throw new TypeError("give either height or applicationHeight");
+      return { ...range, height: applicationHeight };
+    }
+    if (height === undefined || library.context?.isRecovered !== true) return range;
+    const fault = `this chain was recovered, so the heights of its receipts differ from those that operations see`;
+    const remedy = "Write { applicationHeight } for a height of a context or a version, and otherwise use { time }";
+    throw new TransactionFailed("AMBIGUOUS_HEIGHT", `history of ${this.#name}: ${fault}. ${remedy}`);
   }
 
   *#convertVersions(versions: EntryVersions, stored: Iterable<Version>): IterableIterator<Version> {
-    for (const each of stored) yield applyConversion(each, this.#convertVersion(versions, each));
+    const convert = this.#createConverter(versions);
+    for (const each of stored) yield applyConversion(each, convert(each));
   }
 
-  #convertVersion(versions: EntryVersions, stored: Version): Conversion {
-    return convertVersion(this.store.state, versions, stored, this.#changes ?? []);
+  #createConverter(versions: EntryVersions): (stored: Version) => Conversion {
+    const { state } = this.store;
+    const bounds = this.#changes && this.#checksReads ? readHistoryStart(state, this.#name) : undefined;
+    return (stored) => convertVersion(state, versions, stored, this.#changes ?? [], bounds?.restartedBy);
   }
 
   #openEntryVersions(key: string): EntryVersions {
@@ -85,15 +113,16 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
   }
 
   /** Reads a page of an entry's stored history versions, each with its value converted to the current format. */
-  readPage(key: K, range: VersionRange): VersionPage {
+  readPage(key: K, range: StoredRange): VersionPage {
     const versions = this.#openEntryVersions(encodeKey(key));
     const storedCount = new EntryVersions(this.store.state, this.#name, versions.key).count();
     const page: VersionPage["versions"][number][] = [];
+    const convert = this.#createConverter(versions);
     let characters = 0;
     for (const each of versions.newestFirst(range)) {
       page.push({
         ...each,
-        ...this.#convertVersion(versions, each),
+        ...convert(each),
         ...(each.number > storedCount && { pending: true }),
       });
       if ((characters += JSON.stringify(page.at(-1)).length) >= PAGE_CHARACTERS) break;
@@ -102,7 +131,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
   }
 
   asOf(key: K, moment: Moment): V | undefined {
-    const fault = findMomentFault("asOf", moment);
+    const fault = findMomentFault("asOf", this.#checksReads ? moment : { ...moment, applicationHeight: undefined });
     if (fault !== undefined && this.#needsMoment) throw new TypeError(fault);
     const [version] = this.history(key, { ...moment, limit: 1 });
     if (version?.unconverted) throw new TransactionFailed("OLD_FORM", describeUnconvertedValue(this.#name, version));
@@ -118,6 +147,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     // The entry is written before its history, so both still agree if an operation catches a key or index error.
     super.write(requireVersionKeyFits(key), value);
     this.#recorder?.record(state, this.#prefixes, key, value);
+    if (before === undefined) this.hasAddedEntries = true;
   }
 
   /**
@@ -126,6 +156,12 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
   noteIfSpared(version: number): void {
     if (this.#changes?.at(-1)?.version !== version || this.#isWritten || this.count({ limit: 1 }) === 0) return;
     (this.store.state as StateAccess).put(toUnchangedMarkerKey(this.#name, version), utf8("true"));
+  }
+
+  /** Whether a migration has met no entry that shows what it changes, and has no converter for old values either. */
+  hasOnlyUnseenForms(version: number): boolean {
+    const change = this.#changes?.at(-1);
+    return change?.version === version && !change.convert && !this.#isWritten && this.count({ limit: 1 }) === 0;
   }
 
   /** Records the first history version of each stored entry, and yields after each page. */

@@ -3,6 +3,7 @@ import { utf8 } from "../../../base/bytes.ts";
 import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
 import { PIECE_RULES, REHEARSAL_RULES } from "../../../chain/versions.ts";
 import { deferVersions, clearDeferredVersions } from "../history/pendingVersions.ts";
+import { recordHistoryBreaks } from "../history/historyBounds.ts";
 import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VERSION_KEY } from "../indexes.ts";
 import { toUnconvertibleMarkerKey, IndexBuildPhaseState } from "./indexBuildPhase.ts";
@@ -112,6 +113,7 @@ function switchToNewVersion(
     if (beginsHistory) recorder.beginHistory(state, name, upgrade.isNewPart(name));
     if (addsVersions) deferVersions(state, name, cause);
   }
+  recordHistoryBreaks(state, upgrade, place);
   upgrade.setUp(new ConvertingPhaseState(state, record, changes), PIECE_RULES, place);
   state.put(VERSION_KEY, utf8(`${upgrade.version}${CONVERTING_SUFFIX}`));
 }

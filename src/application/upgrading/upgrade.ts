@@ -4,11 +4,14 @@ import type { MigrationPlace, StateAccess } from "../../../chain/execution/appli
 import { type Collection, StoredCollection } from "../collection.ts";
 import { isVersioned, listVersionedCollections } from "../history/declarations.ts";
 import type { Converters } from "../history/versionConversion.ts";
+import { isNewlyRemoved, recordHistoryBreaks } from "../history/historyBounds.ts";
 import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VersionedCollection } from "../history/versionedCollection.ts";
 import { deleteIndexes, VERSION_KEY } from "../indexes.ts";
+import type { Key } from "../key.ts";
 import { getIndexDefinitions, type Parts } from "../parts.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
+import { adaptLibraryToRules } from "../storedInputs.ts";
 import { hasSameIndexRows } from "./indexComparison.ts";
 
 export type MigrationSteps = Generator<void, void, undefined>;
@@ -65,7 +68,12 @@ export function* migrateInOneStep(
   const recorder = new HistoryRecorder(place && { ...place, version });
   const begun = listNewlyVersionedCollections(upgrade);
   const migrated = upgrade.makeState(state, rules, (name) => (begun.includes(name) ? undefined : recorder), remade);
-  yield* runMigrationSteps(upgrade.migrate?.(migrated as never));
+  // Trusted code shares its library with the queries that run between the steps.
+  adaptLibraryToRules(rules);
+  for (const _ of runMigrationSteps(upgrade.migrate?.(migrated as never))) {
+    yield;
+    adaptLibraryToRules(rules);
+  }
   for (const [name, each] of Object.entries(migrated))
     if (each instanceof VersionedCollection && before[name] === parts[name]) each.noteIfSpared(version);
   for (const name of begun) {
@@ -73,8 +81,19 @@ export function* migrateInOneStep(
     yield* new VersionedCollection(name, state, undefined, rules, recorder).recordAll();
   }
   for (const name of remade) yield* new StoredCollection(name, state, getIndexDefinitions(parts, name), rules).fill();
+  adaptLibraryToRules(rules);
+  recordHistoryBreaks(state, upgrade, place, (name) => mayHaveNewKeys(upgrade, name, Reflect.get(migrated, name)));
   upgrade.setUp(state, rules, place);
   state.put(VERSION_KEY, utf8(String(version)));
+}
+
+/** Whether a generator may have moved entries into a collection, from other keys or from another collection. */
+function mayHaveNewKeys(upgrade: Upgrade, name: string, entries: VersionedCollection<unknown, Key>): boolean {
+  if (upgrade.converters !== undefined) return false;
+  if (entries.hasAddedEntries) return true;
+  // The entries that were deleted earlier have a history, too, although no generator meets them.
+  if (upgrade.isNewPart(name)) return Object.keys(upgrade.parts).some((each) => isNewlyRemoved(upgrade, each));
+  return upgrade.declaredChanges?.includes(name) === true && entries.hasOnlyUnseenForms(upgrade.version);
 }
 
 export function* convertAllEntries(

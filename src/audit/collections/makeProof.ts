@@ -27,15 +27,10 @@ import {
 } from "./checkProof.ts";
 import type { ChainHistory, ReportProgress } from "./nodeHistory.ts";
 import type { ProvenCollection } from "./proofFile.ts";
-import { checkKeyForms, findUnknownName, type Selection, toEntryKey } from "./selection.ts";
+import { findMistypedKey, findMixedForms, findUnknownName, type Selection, toEntryKey } from "./selection.ts";
 
 /** A page ends with the entry that takes it to this size. */
 const PAGE_BYTES = 1024 * 1024;
-
-export interface WrittenProof extends ProvenCollection {
-  /** Hints that a key of the selection may have the wrong form. */
-  readonly warnings: readonly string[];
-}
 
 /** Rejects with a Failure, InvalidProof, or an error of the history or the sink. */
 export async function writeCollectionProof(
@@ -44,7 +39,7 @@ export async function writeCollectionProof(
   moment: Moment,
   sink: Sink,
   report: ReportProgress,
-): Promise<WrittenProof> {
+): Promise<ProvenCollection> {
   const { genesis } = history;
   if (genesis.application.name === "kv")
     throw new Failure("invalid", "the built-in application has no collections: prove a key with cairn kv get --verify");
@@ -61,14 +56,17 @@ export async function writeCollectionProof(
   if (mismatch !== undefined) throw new Failure("refused", `${mismatch}; ask another node`);
   const described = await requireProvable(history, selection, blocks);
   const write = (line: object): Promise<void> => sink(Buffer.from(`${JSON.stringify(line)}\n`));
-  let proven!: WrittenProof;
+  let proven!: ProvenCollection;
   await history.withStateAfter(blocks.verdict.proven, async (state) => {
     const version = state.get(VERSION_KEY) && { versionTree: toBase64Url(state.tree.proveKeys([VERSION_KEY], state)) };
     const first = { format: COLLECTION_PROOF_FORMAT, selection, ...proofs, ...version };
     const head = await checkHead(first, genesis);
     const removal = findRemoval(head, described);
     if (removal !== undefined) throw new Failure("refused", removal);
-    const warnings = unwrapOrFail(checkKeyForms(selection, state), "invalid");
+    const mixture = findMixedForms(selection, state, height);
+    if (mixture !== undefined) throw new Failure("refused", mixture);
+    const mistake = findMistypedKey(selection, state);
+    if (mistake !== undefined) throw new Failure("invalid", mistake);
     await write(first);
     let entries = 0;
     const neighbours: string[] = [];
@@ -81,7 +79,7 @@ export async function writeCollectionProof(
       neighbours.push(...checked.neighbours);
       report(`proving: ${(entries += checked.entries.length)} entries`);
     }
-    proven = { ...head, entries, neighbours, warnings };
+    proven = { ...head, entries, neighbours };
   });
   return proven;
 }

@@ -10,8 +10,10 @@ import {
   type KeyFilter,
   type KeyMismatch,
 } from "../../application/emptyAnswers.ts";
+import { toHistoryName } from "../../application/history/entryVersions.ts";
 import { toIndexPrefix } from "../../application/indexes.ts";
-import { decodeKey, encodeKeyParts, encodeTextPrefix, type Key } from "../../application/key.ts";
+import { encodeKeyParts, encodeTextPrefix, type Key } from "../../application/key.ts";
+import { isScanUnfinished, readMigrationProgress } from "../../application/upgrading/migrationRecord.ts";
 import { stringifyEscaped } from "../../client/light/readableState.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
@@ -73,34 +75,31 @@ function describeFlagMismatch(mismatch: KeyMismatch): string {
 }
 
 /**
- * Checks the form of a selection's keys against a state. Keys sort by their type first, so a bound of the wrong type
- * selects all entries or none. It is an error if all keys have one other type, unless a list states the type in JSON.
- * @returns the warnings about the other mismatches
+ * Describes a key of a selection that has another form than the stored keys. Keys sort by their type first, so such a
+ * bound selects all entries or none.
  */
-export function checkKeyForms(selection: Selection, state: StateView): Result<string[], string> {
-  const warnings: string[] = [];
+export function findMistypedKey(selection: Selection, state: StateView): string | undefined {
   for (const filter of listKeyFilters(selection)) {
-    const mismatch = findStoredKeyMismatch(filter, state);
-    if (mismatch === undefined) continue;
     const { place, name, key } = filter;
-    if (typeof key === "object" || !hasOneKeyType(place, state)) {
-      warnings.push(describeFlagMismatch(mismatch));
-      continue;
-    }
-    const { problem, storedType, correction } = mismatch;
-    const remedy = correction
-      ? `write '${correction}'`
-      : `give a ${storedType}${name === "prefix" ? " in a list" : ""}`;
-    return err(`--${problem}: ${remedy}, or '[${JSON.stringify(key)}]' if you mean the ${typeof key}`);
+    const start = place + (name === "prefix" && typeof key === "string" ? encodeTextPrefix(key) : encodeBound(key));
+    if (state.range(start, `${start}\xff`, 1).length > 0) continue;
+    const mismatch = findStoredKeyMismatch(filter, state);
+    if (mismatch !== undefined) return `${describeFlagMismatch(mismatch)}, or prove a wider selection`;
   }
-  return ok(warnings);
+  return undefined;
 }
 
-function hasOneKeyType(place: string, state: StateView): boolean {
-  const [first, last] = [false, true]
-    .flatMap((reverse) => state.range(place, `${place}\xff`, 1, reverse))
-    .map(({ key }) => typeof [decodeKey(key.slice(place.length))].flat()[0]);
-  return first === last;
+/** Explains that a migration has rewritten only a part of the collection, or of the one whose history it is. */
+export function findMixedForms({ collection }: Selection, state: StateView, height: number): string | undefined {
+  const migration = readMigrationProgress(state);
+  if (migration?.phase !== "converting") return undefined;
+  const isAffected = (name: string): boolean =>
+    name === collection ? migration.converted.includes(name) : toHistoryName(name) === collection;
+  if (!migration.passes.some((pass) => isScanUnfinished(pass) && isAffected(pass.collection))) return undefined;
+  return (
+    `at block ${height}, the migration to version ${migration.version} has rewritten only a part of ${collection}: ` +
+    `name a block or a time after the migration, or before the new version began`
+  );
 }
 
 /**

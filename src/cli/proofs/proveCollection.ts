@@ -27,13 +27,7 @@ import { Failure } from "../../system/failure.ts";
 import { type ExitStatus, isSystemError, throwWriteError } from "../error.ts";
 import { isUrlArgument, openChainSource } from "../inspect/openChainSource.ts";
 import { createStaleNodeWarner } from "../staleNodes.ts";
-import {
-  parseMomentFlags,
-  parseSelectionFlags,
-  printProvenCollection,
-  printWarnings,
-  requireNewFile,
-} from "./collectionFlags.ts";
+import { parseMomentFlags, parseSelectionFlags, printProvenCollection, requireNewFile } from "./collectionFlags.ts";
 import type { Flags } from "./commands.ts";
 
 export async function proveCommand(
@@ -56,7 +50,6 @@ export async function proveCommand(
       throw new Failure("refused", `${where} gives no valid proof: ${toPrintable(`${error.field} ${error.message}`)}`);
     return throwWriteError(isSystemError(error) && error.syscall === "mkdtemp" ? `${tmpdir()} (TMPDIR)` : out, error);
   });
-  printWarnings(proven.warnings);
   // The empty key is the same on every chain.
   const disclosed = proven.neighbours.filter((key) => key !== "");
   return printProvenCollection(`wrote ${out}, which proves`, proven, genesis, flags, disclosed);

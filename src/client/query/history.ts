@@ -18,7 +18,7 @@ export function fetchHistory(
   options: HistoryOptions & WithDeadline,
   caller: HttpCaller,
 ): Promise<EntryHistory> {
-  const { before, height, time, limit, at, minHeight = caller.writtenHeight } = options;
+  const { before, height, chainId, applicationHeight, time, limit, at, minHeight = caller.writtenHeight } = options;
   const take = (body: unknown): ReadResult<EntryHistory> => {
     if (!isObject(body) || !Array.isArray(body["versions"]) || !isNonNegativeInteger(body["height"]))
       return { kind: "invalid" };
@@ -30,7 +30,16 @@ export function fetchHistory(
     });
     return { kind: "value", value: { ...body, versions } as never };
   };
-  const query = encodeQueryString({ key: JSON.stringify(key), before, height, time, limit, at });
+  const query = encodeQueryString({
+    key: JSON.stringify(key),
+    before,
+    height,
+    chainId,
+    applicationHeight,
+    time,
+    limit,
+    at,
+  });
   return readWithFailover(`/v1/collections/${encodeURIComponent(collection)}/history?${query}`, options, caller, take);
 }
 
@@ -51,8 +60,8 @@ export function fetchEntriesAsOf(
   options: PastEntriesOptions & WithDeadline,
   caller: HttpCaller,
 ): Promise<PastEntriesPage> {
-  const { height, time, at, minHeight = caller.writtenHeight } = options;
-  const query = encodeQueryString({ height, time, at, cursor, limit: PAGE_ENTRIES });
+  const { height, chainId, applicationHeight, time, at, minHeight = caller.writtenHeight } = options;
+  const query = encodeQueryString({ height, chainId, applicationHeight, time, at, cursor, limit: PAGE_ENTRIES });
   return readWithFailover<PastEntriesPage>(
     `/v1/collections/${encodeURIComponent(collection)}?${query}`,
     options,

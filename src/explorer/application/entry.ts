@@ -132,7 +132,7 @@ async function renderHistoricalFields(
       renderLink(buildEntryRoute(collection, key), "Show the present entry"),
     );
   if (found === undefined) return [notice("the entry did not exist yet."), ...renderAnswerWarning(answer)];
-  const { number, authorName: _, converted, unconverted: __, pending, ...stored } = found;
+  const { number, authorName: _, converted, unconverted: __, block: ___, pending, ...stored } = found;
   const isShown = (proven: unknown): boolean =>
     Object.entries(stored).every(([name, value]) => isSameJson(Object(proven)[name], value));
   const written = found.time === undefined ? "" : `, written ${formatDateTime(found.time)}`;

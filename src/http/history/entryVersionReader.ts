@@ -7,7 +7,7 @@ import {
   type HistoryStart,
   readHistoryStart,
   type Version,
-  type VersionRange,
+  type StoredRange,
   type EntryVersions,
 } from "../../application/history/entryVersions.ts";
 import { readStateNumber, VERSION_KEY } from "../../application/indexes.ts";
@@ -21,7 +21,7 @@ import { type StateSelector, getStateHeight, createStateView } from "../routes/s
 
 /**
  * Returns the start of a collection's history and the newest readable height. Throws HttpError if the collection has no
- * history or `height` is too high.
+ * history or `height`, as operations count it, is too high.
  */
 export function requireCollectionHistory(
   api: HttpContext["api"],
@@ -35,8 +35,9 @@ export function requireCollectionHistory(
     const others = versioned.filter((each) => each !== name).join(", ") || "none";
     throw createHttpError("NO_HISTORY", `${name} keeps no history; collections that do: ${others}`);
   }
-  const newest = getStateHeight(api, at) + (api.genesis.continues?.applicationHeight ?? 0);
-  if ((height ?? 0) > newest) throw createHttpError("BEHIND", `height: this node has the state up to block ${newest}`);
+  const block = getStateHeight(api, at);
+  const newest = block + (api.genesis.continues?.applicationHeight ?? 0);
+  if ((height ?? 0) > newest) throw createHttpError("BEHIND", `height: this node has the state up to block ${block}`);
   return { since, newest };
 }
 
@@ -48,7 +49,7 @@ export async function readVersions(
   context: HttpContext,
   reply: FastifyReply,
   versions: EntryVersions,
-  range: VersionRange & { readonly limit: number; readonly at: StateSelector },
+  range: StoredRange & { readonly limit: number; readonly at: StateSelector },
 ): Promise<VersionPage & { readonly height?: number }> {
   const state = createStateView(context.api, range.at);
   const present = readStateNumber(state, VERSION_KEY);
@@ -61,8 +62,8 @@ export async function readVersions(
   return (await queryVersions(context, reply, versions, range)) ?? marked;
 }
 
-/** Reads an entry's versions as they are stored. Throws HttpError for a height or time before the history begins. */
-export function readStoredVersions(versions: EntryVersions, range: VersionRange): readonly Version[] {
+/** Reads an entry's versions as they are stored. Throws HttpError for a height or time outside the history. */
+export function readStoredVersions(versions: EntryVersions, range: StoredRange): readonly Version[] {
   const stored: Version[] = [];
   let length = 0;
   try {
@@ -71,7 +72,8 @@ export function readStoredVersions(versions: EntryVersions, range: VersionRange)
       if ((length += JSON.stringify(each).length) >= LIST_BYTES) break;
     }
   } catch (error) {
-    throw error instanceof TransactionFailed ? createHttpError("BEFORE_HISTORY", error.message) : error;
+    if (!(error instanceof TransactionFailed)) throw error;
+    throw createHttpError(error.code === "NO_HISTORY" ? error.code : "BEFORE_HISTORY", error.message);
   }
   return stored;
 }
@@ -81,7 +83,7 @@ async function queryVersions(
   context: HttpContext,
   reply: FastifyReply,
   { collection, key }: EntryVersions,
-  { at, ...range }: VersionRange & { readonly limit: number; readonly at: StateSelector },
+  { at, ...range }: StoredRange & { readonly limit: number; readonly at: StateSelector },
 ): Promise<(VersionPage & { readonly height: number }) | undefined> {
   const versions: VersionPage["versions"][number][] = [];
   let first: { count: number; height: number } | undefined;

@@ -5,7 +5,6 @@
 import type { FastifyReply } from "fastify";
 import { toBase64Url } from "../../../base/base64url.ts";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes.ts";
-import { describeTimeInSeconds, looksLikeSeconds } from "../../../base/epochTime.ts";
 import type { StateView } from "../../../chain/execution/application.ts";
 import type { collectionRoute } from "../../api/collections.ts";
 import type { ParsedRequestPart } from "../../api/route.ts";
@@ -23,6 +22,7 @@ import { parseKeyParam } from "../json/receiptJson.ts";
 import { findKeyWarning } from "../routes/keyWarning.ts";
 import { selectKeyRange } from "../routes/orderedEntries.ts";
 import { getStateHeight, createStateView } from "../routes/stateList.ts";
+import { toApplicationHeight } from "./applicationHeights.ts";
 import { readStoredVersions, readVersions, requireCollectionHistory } from "./entryVersionReader.ts";
 
 type Query = ParsedRequestPart<typeof collectionRoute, "query">;
@@ -51,10 +51,11 @@ export async function listHistoricalEntries(
   const { at, time, limit } = query;
   if (query.proof || query.key !== undefined || query.index !== undefined)
     throw createHttpError("INVALID_REQUEST", "height and time cannot be used with index, key or proof");
+  const height = toApplicationHeight(api, name, query);
   const state = createStateView(api, at);
   const readForm = (): string => `${api.chainId.slice(0, CHAIN_ID_DIGITS)}.${readStateNumber(state, VERSION_KEY)}`;
   // The cursor pins the height and the application's version, so that all pages show one state, even for a future time.
-  const { form = readForm(), height: fixed = query.height, after } = parseCursor(query.cursor);
+  const { form = readForm(), height: fixed = height, after } = parseCursor(query.cursor);
   const { newest } = requireCollectionHistory(api, name, fixed, at);
   const range = { height: fixed ?? newest, time, limit: 1, at };
   // Throws if the height or time is before the start of the history, even if no key matches.
@@ -81,8 +82,7 @@ export async function listHistoricalEntries(
       "INVALID_REQUEST",
       "the chain was upgraded or recovered since this list began; list it again without a cursor",
     );
-  const ofKey = texts.length === 0 ? findKeyWarning(state, toHistoryPrefixes(name).counts, query) : undefined;
-  const warning = looksLikeSeconds(time) ? describeTimeInSeconds(name, time) : ofKey;
+  const warning = texts.length === 0 ? findKeyWarning(state, toHistoryPrefixes(name).counts, query) : undefined;
   const rest = JSON.stringify({ height: getStateHeight(api, at), next, warning });
   return `{"entries":[${texts.join()}],${rest.slice(1)}`;
 }

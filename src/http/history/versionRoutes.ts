@@ -22,6 +22,7 @@ import { encodeKeyParam } from "../routes/applicationRoutes.ts";
 import { findKeyWarning } from "../routes/keyWarning.ts";
 import { getStateHeight, createStateView } from "../routes/stateList.ts";
 import { serveRoute } from "../serve.ts";
+import { findBlock, toApplicationHeight } from "./applicationHeights.ts";
 import { readVersions, requireCollectionHistory } from "./entryVersionReader.ts";
 
 export function addVersionRoutes(app: FastifyInstance, context: HttpContext): void {
@@ -33,18 +34,23 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
     return reply.type(JSON_TYPE).send(text);
   };
 
-  serveRoute(app, entryHistoryRoute, async ({ params: { name }, query: { key, at, ...range } }, reply) => {
+  serveRoute(app, entryHistoryRoute, async ({ params: { name }, query }, reply) => {
+    const { key, at, before, time, limit } = query;
+    const range = { before, time, limit, height: toApplicationHeight(api, name, query) };
     const state = createStateView(api, at);
     const { since } = requireCollectionHistory(api, name, range.height, at);
     const height = getStateHeight(api, at);
     const versions = new EntryVersions(state, name, encodeKeyParam(key));
     const found = await holdReservationsUntilDone(reply.raw, readVersions(context, reply, versions, { ...range, at }));
-    const page = buildPage(found.versions, range.limit, (version) => withAuthorName(version, state));
+    const page = buildPage(found.versions, range.limit, (version) => ({
+      ...withAuthorName(version, state),
+      block: findBlock(api, version.height),
+    }));
     const next = page.last !== undefined && page.last.number > 1 ? page.last.number : null;
     return send(reply, "versions", page, {
       count: found.count,
       next,
-      ...(since.time && { since }),
+      ...(since.time && { since: { height: since.height, time: since.time } }),
       height: found.height ?? height,
       warning: found.count === 0 ? findKeyWarning(state, toHistoryPrefixes(name).counts, { key }) : undefined,
     });

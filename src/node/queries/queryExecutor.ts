@@ -206,7 +206,10 @@ export class QueryExecutor {
     const { rules, application: version } = getVersionsInForce(sets, versions, state);
     const { time } = block.header;
     const context = { height: applicationHeight + height, time, now: Math.max(time, this.#host.now()), version, rules };
-    return { context, nextRules: getProducerSetVersions(setsAfter, versions).rules };
+    return {
+      context: { ...context, isRecovered: applicationHeight > 0 },
+      nextRules: getProducerSetVersions(setsAfter, versions).rules,
+    };
   }
 
   #makeDryRunEnvironment({ height, view, sets, block }: PinnedBlock) {

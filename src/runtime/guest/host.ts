@@ -25,6 +25,7 @@ interface Host {
       | "signature"
       | "isJson"
       | "hasUniqueNames"
+      | "recovered"
       | "dryRun",
     text?: string,
   ) => string;

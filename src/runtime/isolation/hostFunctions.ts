@@ -83,6 +83,7 @@ export interface CallCapabilities {
   readonly piece?: ExecutionContext["piece"];
   readonly savepoint?: ExecutionContext["savepoint"];
   readonly isDryRun?: boolean | undefined;
+  readonly isRecovered?: boolean | undefined;
   /** Version of the chain's protocol rules; set in transactions and migrations. */
   readonly rules?: number;
   readonly query?: QueryContext;
@@ -188,6 +189,7 @@ export function createHostFunctions(
           charge(reach.examined.text.length + ELEMENT_STEPS * reach.examined.elements);
           return String(hasUniqueNames(reach.examined.text));
         }
+        if (reach.isRecovered !== undefined && first === "recovered") return String(reach.isRecovered);
         if (reach.isDryRun && first === "dryRun") return "true";
         return stringifyProducers(need("producers", name));
       case "propose":

@@ -237,7 +237,13 @@ class IsolatedApplication implements IsolatedCallHandle {
       check: (payload, read, inForce, _, now = 0) => this.#checkTransaction("check", payload, [inForce], { read, now }),
       ...(outline.screens && {
         screen: (payload, read, { version: inForce, height, time, author, stepsMax }) =>
-          this.#checkTransaction("screen", payload, [inForce, height, time, author], { read }, stepsMax),
+          this.#checkTransaction(
+            "screen",
+            payload,
+            [inForce, height, time, author],
+            { read, isRecovered: this.#tellRecovery({}) },
+            stepsMax,
+          ),
       }),
       trim: (payload, inForce, now = 0) => {
         const trimmed = this.#trimTransaction(payload, inForce, now);
@@ -247,7 +253,7 @@ class IsolatedApplication implements IsolatedCallHandle {
       ask: (query, input, read, context) => {
         const given = JSON.stringify({ query, input });
         const facts = [context.version, context.rules];
-        const reach = { read, query: context, hasPages: this.#hasFormat4 };
+        const reach = { read, query: context, hasPages: this.#hasFormat4, isRecovered: this.#tellRecovery(context) };
         const answer = parseGuestResponse("answered", this.#callGuest("ask", given, facts, reach));
         return answer.ok ? ok(answer.value) : answer;
       },
@@ -310,6 +316,11 @@ class IsolatedApplication implements IsolatedCallHandle {
     }
   }
 
+  /** Files of earlier formats must get the answers that they always got. */
+  #tellRecovery({ isRecovered }: { readonly isRecovered?: boolean | undefined }): boolean | undefined {
+    return this.#hasFormat4 ? isRecovered === true : undefined;
+  }
+
   #executeTransaction(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
     const { version, height, time, author, view, rules, isScheduled = false, scheduler, transactionId } = context;
     const operations = this.#watcher && readOperations(decodeJson(payload));
@@ -336,6 +347,7 @@ class IsolatedApplication implements IsolatedCallHandle {
         piece: context.piece,
         savepoint: context.savepoint,
         isDryRun: context.isDryRun,
+        isRecovered: this.#tellRecovery(context),
         examined: this.#hasFormat4 && rules >= NAMED_RUNTIME_RULES ? offerExamination(payload, text) : undefined,
       };
       const receipt = this.#callGuest("execute", text, facts, reach, context.stepsMax);

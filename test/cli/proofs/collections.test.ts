@@ -2,6 +2,8 @@
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
+import { computeBounds } from "../../../src/audit/collections/selection.ts";
+import { unwrapOrFail } from "../../../src/system/failure.ts";
 import { decodeStateProofTree } from "../../../chain/state/tree/stateProofTree.ts";
 import { TreeStore } from "../../../chain/state/tree/treeStore.ts";
 import { ColumnSample, createCsvFormat } from "../../../src/client/columns.ts";
@@ -171,7 +173,6 @@ test.each([
   ["short", "notes --prefix alba", NOTES.map(({ key }) => key)],
   ["full", "notes_history --prefix clock --height 1", [["clock", 1]]],
   ["pruned", "drafts", []],
-  ["full", "claims --index insurer --value [7]", []],
   ["full", "notes --from 12345678901234567890 --before 12e4567", []],
   ["full", "claims --index insurer --value alb", []],
 ])("The source %s proves exactly the keys of %s", async (source, words, keys) => {
@@ -278,12 +279,29 @@ test.each([
     "claims --index insurer --value [7]",
     `--value [7] has a number as element 1, but the nearest keys of claims.insurer have a string there: write '["7"]'`,
   ],
-  ['lines --prefix ["A",2]', undefined],
-  ["claims --index insurer --value alb", undefined],
-])("Both commands warn of the empty selection %s only if it has the wrong form", async (words, warning) => {
-  const expected = { status: 0, err: warning === undefined ? "" : `warning: ${warning}\n` };
-  expect(await run(`collections prove full ${words} ${CODE} --out never`)).toMatchObject(expected);
-  expect(await run(`collections verify never ${GENESIS}`)).toMatchObject(expected);
+])("The selection %s is not proven, because it has the wrong form", async (words, message) => {
+  await expectNoProof(`full ${words}`, 2, message);
+});
+
+test.each(['lines --prefix ["A",2]', "claims --index insurer --value alb"])(
+  "The empty selection %s is proven without a warning",
+  async (words) => {
+    expect(await run(`collections prove full ${words} ${CODE} --out never`)).toMatchObject({ status: 0, err: "" });
+    expect(await run(`collections verify never ${GENESIS}`)).toMatchObject({ status: 0, err: "" });
+  },
+);
+
+test("A file whose selection has the wrong form holds with a warning", async () => {
+  await prove('full lines --prefix ["A",0]');
+  const selection = { collection: "lines", prefix: ["A", "1"] };
+  const { start, end } = unwrapOrFail(computeBounds(selection));
+  const encode = (text: string): string => Buffer.from(text, "latin1").toString("base64url");
+  const file = writeEdited("proof", ([head, page]) => {
+    head.selection = selection;
+    Object.assign(page, { start: encode(start), end: encode(end) });
+  });
+  const err = expect.stringContaining('warning: --prefix ["A","1"] has a string as element 2');
+  expect(await run(`collections verify ${file} ${GENESIS}`)).toMatchObject({ status: 0, err });
 });
 
 test("The proof of a name that the application never had gives a warning, and is refused if the application is given", async () => {
@@ -371,7 +389,7 @@ test("A chain of old rules proves its state from the upgrade on", async () => {
   expect(await accept("proof", `--genesis ${at("old", "genesis.json")}`)).toMatchObject({ entries: 3 });
 });
 
-test("A proof says that a migration is under way, and no index is proven then", async () => {
+test("During a migration, a proof says so, and shows neither an index nor values of two forms", async () => {
   // Unpacked code migrates in the background only with one producer, and with more than 500 entries.
   await makeChain(at("upgraded"), {
     ...SHAPE,
@@ -383,6 +401,18 @@ test("A proof says that a migration is under way, and no index is proven then", 
   await prove("upgraded claims --height 6");
   expect(await accept("proof", genesis)).toMatchObject({ applicationVersion: 2, migrating: true, entries: 501 });
   await expectNoProof("upgraded claims --height 6 --index insurer --value alba", 1, "during the migration");
+  const outcomes = new Set<string>();
+  for (let height = 6; !outcomes.has("converted"); height++) {
+    rmSync(at("proof"), { force: true });
+    const { status, err } = await run(`collections prove upgraded claims --height ${height} ${CODE} --out proof`);
+    const list = status === 0 ? (await accept("proof", genesis)).list : [];
+    const count = list.filter(({ value }: { value: object }) => "isNew" in value).length;
+    if (status !== 0) expect(err).toContain("has rewritten only a part of claims");
+    outcomes.add(
+      status === 0 ? (({ 0: "old", 501: "converted" } as Record<number, string>)[count] ?? "mixed") : "refused",
+    );
+  }
+  expect([...outcomes]).toEqual(["old", "refused", "converted"]);
   await prove("upgraded claims --index insurer --value alba");
   expect(await accept("proof", genesis)).toMatchObject({ applicationVersion: 2, migrating: false });
   await refuse(

@@ -24,7 +24,9 @@ writeFileSync(
 import { z } from "zod";
 import first from "./application.ts";
 const assets = collection(z.object({ owner: z.string(), isInsured: z.boolean().optional() }), { key: "id" }).versioned();
-export default first.nextVersion({ assets }, { assets: (asset) => ({ ...asset, isInsured: true }) });`,
+export default first.nextVersion({ assets }, { assets: (asset) => ({ ...asset, isInsured: true }) })
+  .query("ownerBy", z.any(), (moment, { assets }) => assets.asOf("desk", moment)?.owner)
+  .operation("note", z.any(), (moment, { assets }) => assets.asOf("desk", moment)?.owner);`,
 );
 
 const cairn = (line: string) => runBuilt(line.split(" "), root);
@@ -112,12 +114,10 @@ test.each([
     expect(await Array.fromAsync(app.entriesAsOf("assets", { time: (migration?.time ?? 0) - 1 }))).toEqual([
       ["lamp", migration?.value],
     ]);
-    const warnings: string[] = [];
-    const warned = nodes[0].client.for("assets", { onWarning: (text) => warnings.push(text) });
-    await warned.asOf("assets", "lamp", { time: 1_800_000_000 });
-    await Array.fromAsync(warned.entriesAsOf("assets", { time: 1_800_000_000 }));
-    warnings.push((await nodes[0].client.get("/v1/collections/assets?time=1800000000")).warning);
-    expect(warnings).toEqual(Array(3).fill(expect.stringContaining("not in seconds")));
+    const inSeconds = { time: 1_800_000_000 };
+    await expect(app.asOf("assets", "lamp", inSeconds)).rejects.toThrow("not in seconds");
+    await expect(Array.fromAsync(app.entriesAsOf("assets", inSeconds))).rejects.toThrow("not in seconds");
+    await expect(app.query.ownerAt({ id: "lamp", ...inSeconds })).rejects.toThrow("not in seconds");
     expect(await cairn(`query ownerAt {"id":"lamp","time":${migration?.time}} --url ${nodes[0].url}`)).toContain(me);
     expect(await nodes[0].client.get(`/v1/transactions/${last.id}/changes`)).toMatchObject({
       changes: [{ key: "lamp", before: migration?.value, after: { owner: "bob" }, applicationVersion: 2 }],
@@ -164,11 +164,16 @@ test.each([
     const next = recovered.client.for("assets", { signer });
     expect((await next.history("assets", "lamp")).versions).toEqual(versions);
     await next.outcome({ give: { id: "desk", to: me } });
-    const { height, time = 0 } = (await next.history("assets", "desk")).versions[0]!;
+    const { height, time = 0, block } = (await next.history("assets", "desk")).versions[0]!;
     // Heights count on from the earlier chain, so they still order the versions of both.
-    for (const moment of [{ height }, { time }])
+    for (const moment of [{ applicationHeight: height }, { time }, block!])
       expect(await next.asOf("assets", "lamp", moment)).toEqual(versions[0]?.value);
-    expect(await next.asOf("assets", "lamp", { height: versions[2]?.height ?? 0 })).toEqual(migration?.value);
+    expect(await next.asOf("assets", "lamp", versions[2]!.block!)).toEqual(migration?.value);
+    await expect(next.asOf("assets", "lamp", { height })).rejects.toMatchObject({ nodeCode: "AMBIGUOUS_HEIGHT" });
+    await expect(next.query.ownerBy({ height })).rejects.toThrow("applicationHeight");
+    expect(await next.query.ownerBy({ applicationHeight: height })).toBe(me);
+    await expect(next.submit.note({ height })).rejects.toMatchObject({ applicationCode: "AMBIGUOUS_HEIGHT" });
+    expect((await next.submit.note({ applicationHeight: height })).result).toBe(me);
     expect(await provenVersions(`${net}/next`, recovered.url)).toMatchObject(
       versions
         .toReversed()
