@@ -24,7 +24,7 @@ const kvSchema = z.object({
   key: bytesText,
   value: base64url,
   text: z.string().optional().describe("the value, when it is UTF-8"),
-  version: height.describe("height of the last write"),
+  version: height.describe("names the last write; modulo 10^11, it is its height"),
   height: height.describe("height of the state that was read"),
   proof: attachedProofSchema,
   producers: attachedProducersSchema,

@@ -1,5 +1,6 @@
 /** Helpers that create DOM elements. Data from the node is inserted as text or attribute values, never as markup. */
 import { indentJson } from "../../base/indentedJson.ts";
+import { toWriteHeight } from "../kv/kvVersion.ts";
 import { buildPageRoute } from "./pageRoutes.ts";
 
 export type Child = Node | string;
@@ -261,7 +262,7 @@ export function isRecoveredChain(): boolean {
  * across a recovery.
  */
 export function versionToHeight(version: number): number {
-  return Math.max(0, version - continuedAt);
+  return Math.max(0, toWriteHeight(version) - continuedAt);
 }
 
 /** Producer names by public key, as last reported by the node. */

@@ -8,6 +8,7 @@ import { toBase64Url } from "../../base/base64url.ts";
 import type { GenesisAnswer } from "../client/responseGuards.ts";
 import { type CairnClient, ClientError, type NodeStatus } from "../client/index.ts";
 import type { BytesJson } from "../client/submit/transactionEncoding.ts";
+import { toWriteHeight } from "../kv/kvVersion.ts";
 import { RowBatch, buildKeyRow, type KeyRow, type Position, type TargetDatabase } from "./tables.ts";
 
 /** Number of keys or blocks in a request. */
@@ -109,7 +110,7 @@ async function copyKeys(
     newest = Math.max(newest, page.height);
     const batch = new RowBatch(claim, true);
     for (const { key, value, version } of page.entries)
-      if (version <= applicationHeight + startHeight)
+      if (toWriteHeight(version) <= applicationHeight + startHeight)
         batch.putKey(buildKeyRow(key, { base64url: toBase64Url(value) }, version));
     await into.write(batch);
     after = page.entries.at(-1)?.key;

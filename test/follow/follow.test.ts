@@ -313,7 +313,7 @@ describe("Following a chain", () => {
       kvRange: async (_: string, { after }: { after?: string }) => {
         if (after !== undefined) await between();
         const key = after === undefined ? "first" : "second";
-        return { height: 19, more: after === undefined, entries: [{ key, value: utf8(key), version: 3 }] };
+        return { height: 19, more: after === undefined, entries: [{ key, value: utf8(key), version: 1e11 + 3 }] };
       },
     });
     const interrupt = () => Promise.reject(new Error("interrupted"));

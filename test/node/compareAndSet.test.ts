@@ -1,4 +1,4 @@
-/** A compare-and-set that expects a certain write, although all writes of a block have the same version. */
+/** A compare-and-set that expects a certain write, although its block has other writes of the key. */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { KvOperation } from "../../src/client/index.ts";
@@ -20,21 +20,58 @@ afterAll(async () => {
   await node.stop();
 });
 
+interface Written {
+  readonly id: string;
+  readonly height: number;
+  readonly index: number;
+  readonly receipt: { readonly version: number };
+}
+
 const put = (key: string): KvOperation => ({ put: { key, value: "same" } });
 
-/** Submits transactions that get into one block. @returns their ids */
-async function inOneBlock(...operations: readonly KvOperation[]): Promise<string[]> {
-  const outcomes = await node.client.submitMany(operations);
-  const places = outcomes.map((each) => ("height" in each ? [each.height, each.index] : []));
-  expect(places).toEqual(places.map((_, index) => [places[0]?.[0], index]));
-  return outcomes.map(({ id }) => id as string);
+/** Submits transactions again and again, until they are the first of one block. */
+async function writeInOneBlock({ client }: SoleNode, ...transactions: readonly (KvOperation | KvOperation[])[]) {
+  for (;;) {
+    const outcomes = (await client.submitMany(transactions)) as readonly Written[];
+    const height = outcomes[0]?.height ?? 0;
+    if (outcomes.every((each, index) => each.height === height && each.index === index))
+      return { height, ids: outcomes.map(({ id }) => id), versions: outcomes.map(({ receipt }) => receipt.version) };
+  }
 }
+
+const inOneBlock = async (...operations: readonly KvOperation[]) => (await writeInOneBlock(node, ...operations)).ids;
 
 async function swaps(key: string, id = ""): Promise<unknown> {
   const expectedVersion = await node.client.kvVersionAfter(key, id);
   const outcome = await node.client.submit({ compareAndSet: { key, expectedVersion, value: "swapped" } });
   return "receipt" in outcome && typeof outcome.receipt === "object" && outcome.receipt.ok;
 }
+
+test.each([
+  ["a put", (key: string) => [put(key)]],
+  ["a deletion and a put", (key: string) => [{ delete: { key } }, put(key)]],
+  ["a put beside another key", (key: string) => [[put(`${key} too`), put(key)]]],
+])("The version in a receipt does not match after %s in the same block", async (key, listLater) => {
+  const { height, versions } = await writeInOneBlock(node, put(key), ...listLater(key));
+  expect(versions).toEqual(versions.map((_, index) => index * 100_000_000_000 + height));
+  expect((await node.client.kvGet(key))?.version).toBe(versions.at(-1));
+  const results = [];
+  for (const expectedVersion of versions)
+    results.push(await node.client.submit({ compareAndSet: { key, expectedVersion, value: "swapped" } }));
+  expect(results).toMatchObject(versions.map((_, at) => ({ receipt: { ok: at === versions.length - 1 } })));
+});
+
+test("Before rules 9, the writes of a block share a version, and only kvVersionAfter tells them apart", async () => {
+  const old = await startSoleNode(join(root, "old"), undefined, undefined, 8);
+  try {
+    const { height, ids, versions } = await writeInOneBlock(old, put("a"), put("a"));
+    expect(versions).toEqual([height, height]);
+    const expected = await Promise.all(ids.map((id) => old.client.kvVersionAfter("a", id)));
+    expect(expected).toEqual([Number.MAX_SAFE_INTEGER, height]);
+  } finally {
+    await old.stop();
+  }
+});
 
 test("Of two writes in one block only the later one can be swapped, and only once", async () => {
   const [earlier, later] = await inOneBlock(put("a"), put("a"));
@@ -56,6 +93,12 @@ test("`cairn kv put --if-write` does the same", async () => {
   for (const id of ids)
     statuses.push((await answerOf(["kv", "put", "c", "x", "--if-write", id, "--url", node.url], root)).status);
   expect(statuses).toEqual([1, 0]);
+});
+
+test("`cairn kv put --if-version` takes the version of a second write in a block", async () => {
+  await inOneBlock(put("d"), put("d"));
+  const version = String((await node.client.kvGet("d"))?.version);
+  expect((await answerOf(["kv", "put", "d", "x", "--if-version", version, "--url", node.url], root)).status).toBe(0);
 });
 
 test("An unknown transaction is an error", async () => {

@@ -44,7 +44,7 @@ export interface ProvenValue extends ProvenAt {
   readonly value: Uint8Array | undefined;
   /** The value, if it is UTF-8. */
   readonly text?: string;
-  /** Height of the last write. */
+  /** Names the last write. Modulo 10^11, it is the height of that write. */
   readonly version?: number;
 }
 

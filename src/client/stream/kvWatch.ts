@@ -18,10 +18,7 @@ export interface KvChange {
   readonly value?: BytesJson;
   /** Height of the block. */
   readonly height: number;
-  /**
-   * New version of the key: `height`, plus the predecessor chain's last height if this chain continues an earlier
-   * chain.
-   */
+  /** New version of the key, which a compare-and-set can expect. */
   readonly version: number;
   /** Index of the transaction in the block. */
   readonly index: number;

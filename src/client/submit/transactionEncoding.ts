@@ -25,7 +25,7 @@ export type KvOperation<B extends Bytes = BytesJson> =
         readonly key: B;
         /**
          * Height of the key's last write, 0 for an absent key, or "genesis" for a key that is unchanged since the
-         * genesis. `kvVersionAfter` returns the version after your own write.
+         * genesis. The receipt of a write has its version.
          */
         readonly expectedVersion: number | "genesis";
         readonly value: B;
