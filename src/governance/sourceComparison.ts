@@ -1,6 +1,7 @@
 /** Compares the frozen copies and the stored types of a proposed file with the code in force, without running either. */
+import { isDeepStrictEqual } from "node:util";
 import type { PackedContent } from "../runtime/loading/packedFile.ts";
-import { getFrozenVersion, readTypes } from "../runtime/packing/reviewLayout.ts";
+import { getFrozenVersion, readEvents, readTypes } from "../runtime/packing/reviewLayout.ts";
 import { isMembers, type StoredType, UNKNOWN } from "../runtime/packing/storedTypes.ts";
 import { diffFrozenCopy } from "./packedDifference.ts";
 
@@ -62,7 +63,44 @@ export function compareSources(
           "Unless all of them fit, run cairn freeze before this edit",
       );
   }
+  const places = current ? listChangedEvents(current, proposed, Math.min(current.version, serving)) : [];
+  if (places.length > 0)
+    mistakes.push({
+      problem: `the data of events changes at ${places.join(", ")}, so readers would take the earlier events for the new form`,
+      remedy:
+        "Give each changed event a new name, or keep its fields and add only optional ones. " +
+        "If all readers check applicationVersion, override with --force",
+    });
   return { frozen, mistakes, ...(warnings.length > 0 && { warnings }) };
+}
+
+/**
+ * Lists where an event that the chain may have emitted does not fit the proposed type of its name.
+ * @param serving the newest version that has emitted events
+ */
+function listChangedEvents(current: PackedContent, proposed: PackedContent, serving: number): string[] {
+  const inForce = (current.version === serving ? readEvents(current, 0) : undefined) ?? readEvents(proposed, serving);
+  // A file of release 0.8.0 lists no events, and the changes before its version are not this proposal's.
+  if (inForce === undefined && proposed.version <= serving) return [];
+  // A name that the version in force has given up still has the events of earlier versions.
+  const earlier = [...new Set(proposed.modules.map(({ path }) => getFrozenVersion(path)))]
+    .filter((version) => version > 0 && version < serving)
+    .sort((a, b) => a - b)
+    .map((version) => readEvents(proposed, version));
+  const known = new Map([...earlier, inForce].flatMap((each) => Object.entries(each ?? {})));
+  const listData = (declarations: StoredType = []): StoredType[] =>
+    [declarations].flat().flatMap((each) => (isMembers(each) ? [each["value"] ?? UNKNOWN] : []));
+  return Object.entries(readEvents(proposed, 0) ?? {}).flatMap(([name, declarations]) => {
+    const [olds, nexts] = [listData(known.get(name)), listData(declarations)];
+    // After `nextVersion`, a name can have several declarations, whose order is unknown.
+    if (olds.length === 0)
+      return (
+        nexts.flatMap((a) => nexts.map((b) => findMisfit(a, b, name) && findMisfit(b, a, name))).find(Boolean) ?? []
+      );
+    const added = nexts.filter((next) => !olds.some((old) => isDeepStrictEqual(old, next)));
+    const misfits = added.map((next) => olds.map((old) => findMisfit(old, next, name)));
+    return misfits.find((each) => each.every(Boolean))?.[0] ?? [];
+  });
 }
 
 /** Whether a packed file lists the type of a collection of its own version, without an unknown part. */

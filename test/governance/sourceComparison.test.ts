@@ -155,6 +155,49 @@ test("The types in a file of release 0.8.0, which can lack fields, tell nothing 
   expect(listOmissibleFields({ ...packed, modules: [types] })).toEqual({});
 });
 
+const declareEvent = (type: string): string =>
+  `application("x", { issued: ${type.startsWith("z.") ? `event(${type})` : `event<${type}>()`} });`;
+/** Packs a version whose frozen copies declare the earlier types of an event, or with "" no event. */
+function packEvents(...types: string[]): Promise<Packed> {
+  const sources = types.map((type) => type && declareEvent(type));
+  const frozen = sources.slice(0, -1).map((text, at) => [`frozen/${at + 1}/app.ts`, text] as const);
+  const imports = frozen.map(([path]) => `import "./${path}";`).join("");
+  return pack(types.length, { "app.ts": imports + sources.at(-1), ...Object.fromEntries(frozen) });
+}
+const withoutTypes = (packed: Packed): Packed => ({
+  ...packed,
+  modules: packed.modules.filter(({ path }) => !path.endsWith(TYPES_MODULE)),
+});
+const findEventChange = (current: Packed, proposed: Packed, serving?: number): string | undefined =>
+  /events changes at (\S+),/.exec(JSON.stringify(compareSources(current, proposed, [], serving).mistakes))?.[1];
+
+test.each([
+  ["{ mwh: number }", "{ kwh: number }", "issued.mwh"],
+  ["{ id: string; amount?: string }", "{ id: string; gross?: string }", "issued.amount"],
+  ["{ id: string }", "{ id: string; by: string }", "issued.by"],
+  ["{ lines: { n: number }[] }", "{ lines: { n: string }[] }", "issued.lines[].n"],
+  ["z.object({ total: z.string() })", "z.object({ net: z.string().max(9) })", "issued.total"],
+  ["{ id: string }", "{ id: string; by?: string }", undefined],
+  ['{ state: "open" }', '{ state: "open" | "closed" }', undefined],
+  ["{ id: string }", "z.object({ id: z.string() })", undefined],
+])("An event's change from %s to %s is refused at %s, however the version is made", async (old, next, place) => {
+  const [first, second] = [await packEvents(old), await packEvents(old, next)];
+  const inheriting = await pack(2, { "app.ts": declareEvent(old) + declareEvent(next) });
+  const found = [second, await packEvents(next), inheriting].map((each) => findEventChange(first, each));
+  expect([...found, findEventChange(withoutTypes(first), second)]).toEqual([place, place, place, place]);
+  // Without a list of the code in force, a change by `nextVersion` has no known direction.
+  expect(findEventChange(withoutTypes(first), inheriting) === undefined).toBe(place === undefined);
+});
+
+test("Only the proposal that changes an event is refused, also if it revives a name", async () => {
+  const [old, next] = ["{ mwh: number }", "{ kwh: number }"];
+  const [second, third] = [await packEvents(old, next), await packEvents(old, next, next)];
+  for (const current of [second, withoutTypes(second)])
+    expect([findEventChange(current, second), findEventChange(current, third)]).toEqual([undefined, undefined]);
+  expect(findEventChange(await packEvents(old, ""), await packEvents(old, "", next))).toBe("issued.mwh");
+  expect(findEventChange(second, await packEvents(old, old), 1)).toBeUndefined();
+});
+
 const APP = `import "zod"; import "./rate.json"; const f = () => { return 1; }, parts = { c: collection<number>() };`;
 const packFirst = () => pack(1, { "app.ts": APP, "rate.json": "[1]" }, { zod: "node_modules/1-zod.js" });
 function packSecond(files: Files = {}, imports: Files = {}, version = 2): Promise<Packed> {

@@ -51,7 +51,9 @@ export default application("stock", { articles: collection() })
 const SECOND_VERSION = `const nest = (depth) => (depth > 0 ? nest(depth - 1) + 1 : 0);
 if (nest(2000) !== 2000) throw new Error("unreachable");
 ${FIRST_VERSION}
-  .nextVersion({ articles: collection() }, { articles: (article) => increment(article, "conversions") })`;
+  .nextVersion({ articles: collection() }, { articles: (article) => increment(article, "conversions") }, {
+    checked: ["fill", "count", "list"],
+  })`;
 
 /** The ids of the stored chain's two documents. */
 export interface DocumentIds {

@@ -38,6 +38,8 @@ export interface Inheritance {
   readonly migration: AnyMigration;
   /** The collections that are declared again and migrated. The compiler has checked the code against their old types. */
   readonly migrated: readonly string[];
+  /** The inherited code that the author has found right for the new types. */
+  readonly checked: readonly string[];
 }
 
 export class VersionDefinition {

@@ -5,6 +5,7 @@
 import type { Lineage } from "../definition/description.ts";
 import { getIndexDefinitions } from "../parts.ts";
 import { toJsonSchema } from "../schema.ts";
+import { type CrossedConversion, listCrossedConversions } from "./convertedForms.ts";
 import { CollectionMigration, type ObjectChange } from "./formChange.ts";
 import { ANY_STUB, countStubAccess, createCollectionStub, createStateStub, tryOnStubs } from "./stubs.ts";
 
@@ -22,18 +23,15 @@ type RemovedField = Omit<RemovedFieldUse, "call">;
 type Attempt = (run: () => void) => void;
 
 export interface InheritanceReport {
-  /** The collections that were migrated after the compiler had checked the code that uses them. */
-  readonly migrated: readonly string[];
+  readonly conversions: readonly CrossedConversion[];
   readonly uses: readonly RemovedFieldUse[];
 }
 
 /** Tries the inherited code of an exported application. */
 export function tryInheritedCode(exported: unknown, limited: Attempt): InheritanceReport {
   const { lineage } = exported as { readonly lineage?: Lineage };
-  const migrated = new Set<string>();
-  for (let each = lineage; each !== undefined; each = each.previous)
-    for (const name of each.inherited?.migrated ?? []) migrated.add(name);
-  return { migrated: [...migrated], uses: lineage === undefined ? [] : findRemovedFieldUses(lineage, limited) };
+  if (lineage === undefined) return { conversions: [], uses: [] };
+  return { conversions: listCrossedConversions(lineage, limited), uses: findRemovedFieldUses(lineage, limited) };
 }
 
 /** @param limited runs code of the application, and throws if that takes too long */

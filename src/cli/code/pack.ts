@@ -18,6 +18,7 @@ import { locateApplication } from "../setup/project.ts";
 import { formatFields, printError, printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
 import { checkNewCollections } from "./emptyCollections.ts";
+import { checkInheritedCalls } from "./inheritedCode.ts";
 import { toPackedJson, listPackedFileSummary, writePackedFile } from "./packedOutput.ts";
 import { assertManifestIntact, assertTypesFit } from "./projectChecks.ts";
 import { checkCalls } from "./wrongCalls.ts";
@@ -42,6 +43,7 @@ export async function packChecked(module: string | undefined, isIsolated: boolea
   const entry = findEntryFile(module);
   const made = await pack(entry, isIsolated);
   await checkCalls(entry, made.loaded);
+  await checkInheritedCalls(entry, made.oldForm?.conversions ?? [], made.loaded.describe?.().valueSchemas);
   await checkNewCollections(entry, made.loaded.describe?.().removed);
   return made;
 }
@@ -93,15 +95,10 @@ export async function pack(
   return { ...made, loaded };
 }
 
-/** Warns of code that `nextVersion` inherits across a migration. That code may well be right, so it is never refused. */
+/** Warns of inherited code that has used a removed field on stubs. That code may expect the field to be absent. */
 function warnOfInheritedCode(report: InheritanceReport | undefined): void {
   const warn = (text: string): void => printError(`warning: ${toPrintable(text)}`);
   if (report === undefined) return warn("inherited code was not tried, because the runtime has stopped it too often");
   for (const { call, kind, name, collection, version } of report.uses)
     warn(`the inherited ${call} uses the ${kind} ${name} of ${collection}, which version ${version} removes`);
-  if (report.migrated.length > 0)
-    warn(
-      `tsc does not check inherited code against the new types of ${report.migrated.join(", ")}, and pack finds only ` +
-        "some uses of removed fields. Define again whatever reads or writes the earlier form, or move to cairn freeze",
-    );
 }

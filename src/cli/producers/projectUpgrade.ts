@@ -5,7 +5,7 @@ import { loadConfig } from "../../directory/config.ts";
 import type { RequestedChanges } from "../../governance/buildProposal.ts";
 import type { NodeContext } from "../../governance/proposalSafetyChecks.ts";
 import { isPackedFile, type Packed } from "../../runtime/loading/packedFile.ts";
-import { findEntryFile, pack } from "../code/pack.ts";
+import { packChecked } from "../code/pack.ts";
 import { Failure } from "../../system/failure.ts";
 import { throwWriteError } from "../error.ts";
 import { getNodeNotePath, readSourcesNote } from "../founding/sourcesNote.ts";
@@ -46,7 +46,7 @@ export async function packNewerSources(
 
 async function tryPacking(entry: string): Promise<Packed | undefined> {
   try {
-    return (await pack(findEntryFile(entry), true)).packed;
+    return (await packChecked(entry, true)).packed;
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     printError(`warning: the sources cannot be proposed: ${error.message}`);

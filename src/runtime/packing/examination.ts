@@ -38,7 +38,13 @@ const removedFieldSchema = z.object({
   name: z.string(),
   version: z.number(),
 });
-const inheritanceSchema = z.object({ migrated: z.array(z.string()), uses: z.array(removedFieldSchema) });
+const conversionSchema = z.object({
+  version: z.number(),
+  collection: z.string(),
+  onlyAdds: z.array(z.string()).optional(),
+  calls: z.array(z.string()),
+});
+const inheritanceSchema = z.object({ conversions: z.array(conversionSchema), uses: z.array(removedFieldSchema) });
 
 export interface Examination extends z.output<typeof exportsSchema> {
   /**

@@ -4,13 +4,15 @@ import { z } from "zod";
 import type { PackedContent, PackedModule } from "../loading/packedFile.ts";
 import { FROZEN_FOLDER } from "./frozenVersions.ts";
 import { findProjectFolder } from "./sourceFiles.ts";
-import { type Members, readOmissibleFields, readStoredTypes, type StoredType } from "./storedTypes.ts";
+import { type Members, readEventTypes, readOmissibleFields, readStoredTypes, type StoredType } from "./storedTypes.ts";
 import type { TypedSource } from "./typedSources.ts";
 
 /** The module with the types of a version's collections. Nothing imports it, so no node runs it. */
 export const TYPES_MODULE = "cairn-stored-types.json";
 /** The member of {@link TYPES_MODULE} that has the result of {@link readOmissibleFields}. Release 0.8.0 writes none. */
 const OMISSIBLE_FIELDS = "[omissible]";
+/** The member that has the result of {@link readEventTypes}. Release 0.8.0 writes none. */
+const EVENT_TYPES = "[events]";
 
 /** Returns the frozen version to which a module belongs, or 0 for any other module. */
 export function getFrozenVersion(path: string): number {
@@ -34,7 +36,10 @@ export function arrangeForReview(
   const folder = findProjectFolder(entry);
   const versions = Map.groupBy(sources, ({ file }) => getFrozenVersion(relative(folder, file).replaceAll(sep, "/")));
   const added = [...versions].flatMap(([version, files]) => {
-    const extras = Object.entries({ [OMISSIBLE_FIELDS]: readOmissibleFields(files, sources) });
+    const extras = Object.entries({
+      [EVENT_TYPES]: readEventTypes(files, sources),
+      [OMISSIBLE_FIELDS]: readOmissibleFields(files, sources),
+    });
     const filled = extras.filter(([, members]) => Object.keys(members).length > 0);
     const text = JSON.stringify({ ...readStoredTypes(files, sources), ...Object.fromEntries(filled) }, null, 2);
     return text === "{}" ? [] : { path: toFrozenPath(version, TYPES_MODULE), imports: {}, text };
@@ -58,6 +63,11 @@ function readTypesModule({ modules }: PackedContent, frozenVersion: number): Mem
 export function readTypes(packed: PackedContent, frozenVersion: number): Members | undefined {
   const all = readTypesModule(packed, frozenVersion);
   return all && Object.fromEntries(Object.entries(all).filter(([name]) => !name.startsWith("[")));
+}
+
+/** Reads the events that a packed file lists, as {@link readEventTypes} returns them. */
+export function readEvents(packed: PackedContent, frozenVersion: number): Members | undefined {
+  return membersSchema.safeParse(readTypesModule(packed, frozenVersion)?.[EVENT_TYPES]).data;
 }
 
 const omissibleFieldsSchema = z.record(z.string(), z.array(z.string())).catch({});

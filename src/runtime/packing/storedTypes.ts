@@ -1,5 +1,5 @@
 /**
- * Reads the types of collections from the syntax of an application's own files. No compiler takes part, because the
+ * Reads the types of collections and events from the syntax of an application's own files. No compiler takes part, because the
  * hash of a packed file must not depend on an installed one. Whatever cannot be read in this way is {@link UNKNOWN}.
  */
 import type { ESTree } from "rolldown/utils";
@@ -17,7 +17,7 @@ export const UNKNOWN = "unknown";
 const NODES_MAX = 20_000;
 
 type Node = ESTree.Node;
-type PartKind = "collection";
+type PartKind = "collection" | "event";
 interface Scope {
   readonly source: TypedSource;
   readonly sources: readonly TypedSource[];
@@ -62,6 +62,11 @@ function listOmissibleMembers(variants: readonly Members[]): string[] {
   return variants.flatMap(Object.keys).filter(mayLack);
 }
 
+/** Returns, for each event that `files` declare, its distinct declarations. Their member `value` is the type of the data. */
+export function readEventTypes(files: readonly TypedSource[], sources: readonly TypedSource[]): Members {
+  return toMembers([...readParts("event", files, sources, false)].map(([name, types]) => [name, unite(types)]));
+}
+
 /** The functions whose first object has an application's collections and events. */
 const PART_TAKERS = ["application", "parts", "nextVersion"];
 
@@ -102,6 +107,8 @@ function readPart(
   const names = toNames(call?.callee ?? node);
   const types = call?.typeArguments?.params.map((each) => readType(each, scope)) ?? [];
   if (names.at(-1) === kind) {
+    if (kind === "event")
+      return call && { value: types[0] ?? (call.arguments[0] ? readType(call.arguments[0], scope) : {}) };
     if (types[0]) return { key: types[1] ?? "string", value: types[0] };
     // A collection with a schema is only named, because the trial checks its entries.
     return call?.arguments.length ? { key: UNKNOWN, value: UNKNOWN } : undefined;

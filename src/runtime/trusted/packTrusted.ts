@@ -55,7 +55,7 @@ async function loadAndPack(file: string): Promise<Result<PackedApplication, stri
         packed: packed.value,
         packages,
         outside,
-        oldForm: version > 1 ? tryInherited(file) : { migrated: [], uses: [] },
+        oldForm: version > 1 ? tryInherited(file) : { conversions: [], uses: [] },
       })
     : packed;
 }

@@ -72,7 +72,7 @@ describe("A migration sets and drops both optional and required fields", () => {
   test.each(["isolated", "trusted"])("Packed %s code gives the results of the source files", async (kind) => {
     const { packed, source, oldForm } = await pack(kind);
     expect(oldForm).toMatchObject({
-      migrated: ["rows"],
+      conversions: [{ collection: "rows", calls: ["operation read", "operation write", "query texts"] }],
       uses: [{ name: "note" }, { call: "query texts", name: "tag" }],
     });
     expect(executeBlock(source)).toEqual([SUCCESS, SUCCESS]);

@@ -174,8 +174,15 @@ test("pack warns of an inherited use of a removed field, although the runtime st
   const source = `${HEAD}export default application("work", { rows: collection() })
     .operation("deep", any, function deep() { return deep() + 1; })
     .query("old", any, (id, { rows }) => rows.get(id).kg)
-    .nextVersion({ rows: collection() }, { rows: ({ kg }) => ({ grams: 1000 * kg }) });`;
+    .nextVersion({ rows: collection() }, { rows: ({ kg }) => ({ grams: 1000 * kg }) }, { checked: ["old"] });`;
   const { status, err } = await answerOfBuilt(["pack"], project({ ...FLAT, "src/application.ts": source }));
   expect([status, err]).toEqual([0, expect.stringContaining("the inherited query old uses the field kg of rows")]);
-  expect(err).toContain("tsc does not check inherited code against the new types of rows");
+});
+
+test.each([[[]], [["--trusted"]]])("pack %j refuses inherited code that can meet a converted entry", async (flags) => {
+  const source = `${HEAD}export default application("work", { rows: collection() })
+    .operation("add", any, (id, { rows }) => { if (id === "a") rows.set(id, { size: 1 }); })
+    .nextVersion({ rows: collection() }, { rows: ({ size }) => ({ size: 1000 * size }) });`;
+  const { status, err } = await answerOfBuilt(["pack", ...flags], project({ ...FLAT, "src/application.ts": source }));
+  expect([status, err]).toEqual([2, expect.stringContaining('{ checked: ["add"] }')]);
 });

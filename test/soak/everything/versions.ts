@@ -20,6 +20,7 @@ export function writeSource(upgrades: number): string {
   .nextVersion(
     { orders: collection().index("goods", ({ goods }) => goods) },
     { orders: (order) => ({ ...order, upgrades: (order.upgrades ?? 0) + 1 }) },
+    { checked: ["audit"] },
   )
   .operation("order", order.extend({ padding: z.string() }), allow("buyer"), (input, state, { caller, time }) => {
     place(input, state, caller.name, time);
