@@ -1,7 +1,7 @@
 /** The trial of an upgrade: migrates a copy of the state as the chain would, and checks all that is stored. */
 import { equalBytes } from "../../../base/bytes.ts";
 import { readDueTimeFromNonce } from "../../../chain/block/scheduledCall.ts";
-import type { Application } from "../../../chain/execution/application.ts";
+import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { findCallByKey, supportsScheduledCalls } from "../../../chain/execution/schedule.ts";
 import type { Genesis } from "../../../chain/genesis.ts";
 import { type Configuration, makeConfiguration } from "../../../chain/producers/configuration.ts";
@@ -37,6 +37,7 @@ import {
 } from "./pendingWorkChecks.ts";
 import { findCallsOutOfSteps } from "./stepChecks.ts";
 import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
+import { listStrandedHistories } from "./strandedHistories.ts";
 import { TrialChain } from "./trialChain.ts";
 import type { CollectionChange, TrialState } from "./trialState.ts";
 
@@ -197,6 +198,16 @@ export function runTrial(
   const unchecked = [...entryCheck.unchecked, ...(from < version ? findLostData(migration, losses) : [])];
   if (revisits.size > revisited.found.count)
     unchecked.push("whether a loop of the migration counts entries twice. It meets some that it has added");
+  const paged: StateView = {
+    get: (key) => stored.get(key),
+    range(...bounds) {
+      reportProgress({ phase: "checking", done: 0, total: 0 });
+      return stored.range(...bounds);
+    },
+  };
+  if (from < version)
+    for (const { collection, why } of listStrandedHistories(proposed, paged, findInForce))
+      losses.add("history", collection, `the history of ${collection}: ${why}`);
   findLostRoles(proposed, findInForce(), losses);
   const comparison = {
     proposed,

@@ -7,7 +7,7 @@ import { readHistoryStart, toHistoryPrefixes } from "../../application/history/e
 import { HISTORY_QUERY } from "../../application/history/versionedCollection.ts";
 import { decodeKey, isEncodedKey } from "../../application/key.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
-import { ask, describeMisfit, listEntryKeys, listRows, type Subject } from "./entryQueries.ts";
+import { ask, describeMisfit, listEntryKeys, listRows, type Subject } from "../../storage/entries/entryQueries.ts";
 
 export interface StrandedHistory {
   readonly collection: string;

@@ -91,7 +91,7 @@ test("A member may name the sources, if they give the code of the genesis", { ta
 });
 
 test.each(["state.json", "state.jsonl"])(
-  "The command found names the entries of %s that do not fit their schema",
+  "The command found refuses the entries of %s that do not fit their schema",
   async (file) => {
     const { write, found } = await openProject();
     write(
@@ -106,6 +106,6 @@ test.each(["state.json", "state.jsonl"])(
     );
     write(file, JSON.stringify([100, "100", 7].map((cents, at) => ({ id: `A-${at}`, cents }))));
     const { status, err } = await found(` --initial-state ${file}`);
-    expect([status, err.match(/entry \S+ of \w+/g)]).toEqual([0, ['entry "A-1" of accounts', 'entry "A-2" of early']]);
+    expect([status, err.match(/entry \S+ of \w+/g)]).toEqual([2, ['entry "A-1" of accounts', 'entry "A-2" of early']]);
   },
 );

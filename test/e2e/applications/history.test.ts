@@ -89,7 +89,7 @@ test.each([
     if (net === "isolated") await packOnce(SOURCE, join(root, `${net}1.cairn`));
     else await cairn(`pack application.ts --out ${net}1.cairn${flag}`);
     await cairn(`pack next.ts --out ${net}2.cairn${flag}`);
-    await cairn(`testnet ${net} --producers 2 --base-port ${port} --application ${net}1.cairn`);
+    await cairn(`testnet ${net} --producers 2 --base-port ${port} --application ${net}1.cairn${flag}`);
     const nodes = await Promise.all([start(join(root, net, "node0")), start(join(root, net, "node1"))]);
     const signer = await newSigner();
     const [app, me] = [nodes[0].client.for("assets", { signer }), signer.publicKey];

@@ -19,7 +19,7 @@ const SOURCES = {
   "faulty.js": `${HEAD}import first from "./first.js";
     export default first.nextVersion({}, { notes: () => { throw new Error("faulty"); } });`,
   "second.js": `${HEAD}import first from "./first.js";
-    export default first.nextVersion({ tags: collection() }, { notes: () => 2 })
+    export default first.nextVersion({ tags: collection() }, { notes: (count) => count + 1 })
       .operation("tag", any, (id, { tags }) => tags.set(id, true));`,
 };
 

@@ -69,8 +69,8 @@ test(
     expect(refused).toContain("the migration to version 2 has failed; it begins again");
     expect(refused).toMatch(/operations with another input +accrue\n/);
     expect(refused).toMatch(/refuses 1 of 3 waiting calls.*\n.* next accrue: .*rate/);
-    expect(refused).toMatch(/refuses 1 of 1 failed calls.*\n {2}cairn\/job\/audit\/spring: /);
-    expect(refused).toMatch(/status 1$/);
+    expect(refused).toMatch(/refuses 1 of 1 failed calls.*\n.* cairn\/job\/audit\/spring: /);
+    expect(refused).toMatch(/loses: { calls: \["accrue", "audit"\] }[^]*status 1$/);
 
     const repaired = await propose("fixed.cairn --force");
     expect(repaired).toContain('"next report" sooner, but its waiting run stays at');

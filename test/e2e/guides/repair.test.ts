@@ -87,10 +87,13 @@ step(
     edit("tickets.get(id)!.title", "tickets.get(id)?.title");
     await guide.follow("Repair one entry");
     await guide.follow("Explain a failed transaction");
-    expect(await guide.follow("Go back")).toContain("The chain can go back to it");
+    const goBack = guide.text("Go back", "sh").trim();
+    expect(await terminal.type(`${goBack} 2>&1; test $? = 1`)).toContain("would lose the field");
+    await terminal.type(`${goBack} --force`);
     expect(await list()).toMatchObject([["a", { title: "The roof leaks", note: "repaired" }]]);
     write("src/application.ts", original.replace("owner: z.string(),", "$& note: z.string().optional(),"));
-    await deploy();
+    await terminal.type("cairn pack");
+    await guide.follow("Go back");
   },
 );
 

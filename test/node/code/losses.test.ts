@@ -114,6 +114,24 @@ describe("A generator", () => {
   });
 });
 
+test("A rename of a versioned collection loses its history", () => {
+  const first = application("books", { assets: collection<number>().versioned() }).genesis(z.null(), (_, { assets }) =>
+    assets.set("lamp", 1),
+  );
+  const define = (options: object) =>
+    application("books", { goods: collection<number>().versioned() }).upgradeFrom(
+      first,
+      { assets: "removed" },
+      {
+        *migrate({ assets, goods }) {
+          for (const [key, value] of assets.entries()) yield goods.set(key, value);
+        },
+        ...options,
+      },
+    );
+  expectLosses((options) => tryCode(first, define(options), foundState(first)), ["history assets"]);
+});
+
 test("A declaration covers the fields within its own, and only the upgrade to its version", () => {
   const first = defineBooks(2);
   const drop = (field: string) => ({ payees: (payee: object) => ({ ...payee, [field]: undefined }) });
