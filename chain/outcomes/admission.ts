@@ -1,6 +1,13 @@
 /** Checks a payload before it enters a block, in the form in which the application will get it. */
 import { err } from "../../base/result.ts";
-import type { Application, Checked, ScreenContext, StateView } from "../execution/application.ts";
+import {
+  type Application,
+  type Checked,
+  type ScreenContext,
+  type StateView,
+  UNSEEN_DATA_NOTE,
+} from "../execution/application.ts";
+import { STRICT_INPUT_RULES } from "../versions.ts";
 import { findCallRecords } from "./callRecords.ts";
 import { describeUsedKey } from "./keyedCalls.ts";
 import { readKeyedPayload } from "./keyedPayload.ts";
@@ -29,5 +36,9 @@ export function checkPayload(
       message: describeUsedKey(success, hashOperations(keyed.value.operations)),
     });
   const payload = keyed?.value.payload ?? whole;
-  return application.screen?.(payload, state, context) ?? application.check(payload, state, version, rules, time);
+  const checked =
+    application.screen?.(payload, state, context) ?? application.check(payload, state, version, rules, time);
+  if (!checked.ok || checked.value === undefined || rules < STRICT_INPUT_RULES) return checked;
+  // Only code that knows no rules 9 still warns.
+  return err({ code: "UNKNOWN_FIELD", message: checked.value.replace(UNSEEN_DATA_NOTE, "") });
 }

@@ -31,6 +31,7 @@ const TRANSACTION_CODES = {
     "An earlier transaction has executed the same operations with this idempotency key. The client returns the outcome of that one instead.",
   IDEMPOTENCY_KEY_CONFLICT:
     "An earlier transaction has used this idempotency key with another input. Choose a new key.",
+  INVALID_ENTRY: "The operation has written an entry that does not fit the schema of its collection.",
   INVALID_KEY: "The application has used an invalid key for a collection.",
   NOT_JSON:
     "A result or an event has a value that JSON cannot represent, or the schema of waiting work gives an object of a class without `toJSON`.",

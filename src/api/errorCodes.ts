@@ -97,7 +97,7 @@ export const ERRORS = {
   },
   UNKNOWN_FIELD: {
     status: 400,
-    meaning: "The input has a field that the operation's schema lacks.",
+    meaning: "The input has a field that the schema of its operation or query lacks.",
     example: 'open: its schema does not have the field "dateOfBirth"',
   },
   NOT_ADMITTED: {

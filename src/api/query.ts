@@ -9,6 +9,7 @@ const stateQuery = z.strictObject({ at: atParam, linearizable });
 const QUERY_ERRORS = [
   "UNKNOWN_QUERY",
   "INVALID_INPUT",
+  "UNKNOWN_FIELD",
   "QUERY_FAILED",
   "QUERY_TOO_LARGE",
   "NO_LEADER",

@@ -25,10 +25,10 @@ export interface OperationContext extends Omit<
    * Schedules an operation to run at a time, or later if too many calls are due. The call fails if later code gives its
    * input another value, such as a new default.
    * @param key identifies the call, such as `close/${id}`. It replaces a waiting or failed call with the same key
-   * @param at milliseconds since the epoch. A time that has passed means the next block
+   * @param at milliseconds since the epoch. A time that has passed means the next block, and one in seconds fails
    * @param options `steps` is the call's step limit, a million by default. A `deadline` runs before every transaction
-   * of that time or later, or else `schedule` fails with `TOO_MANY_SCHEDULED`. By default a call is a deadline if there
-   * is capacity, and with `false` it never is
+   * of that time or later, or else `schedule` fails with `TOO_MANY_SCHEDULED`. That is the default in a submitted
+   * transaction. With `false`, the call may run late
    */
   readonly schedule: (
     key: string,
@@ -150,3 +150,21 @@ export const onlyScheduled: Guard<unknown, unknown, {}> = {
   run: (_call, _state, { isScheduled }, next) => (isScheduled ? next({}) : failNotScheduled()),
 };
 markAsPlain(onlyScheduled);
+
+/**
+ * The guard of a public operation, which everybody may call, also without an account or a signature. In an application
+ * with accounts, every operation needs a guard.
+ * @example
+ * import { accounts, allow } from "cairn-ledger/accounts/v2";
+ * import { anybody, application, collection } from "cairn-ledger/application";
+ * import { z } from "zod";
+ *
+ * const wish = z.object({ text: z.string().max(200) });
+ *
+ * export default application("wishes", { wishes: collection(z.boolean()) })
+ *   .use(accounts())
+ *   .operation("wish", wish, anybody, ({ text }, { wishes }) => wishes.set(text, true))
+ *   .operation("grant", wish, allow("admin"), ({ text }, { wishes }) => wishes.delete(text));
+ */
+export const anybody: Guard<unknown, unknown, {}> = { run: (_call, _state, _context, next) => next({}) };
+markAsPlain(anybody);

@@ -4,6 +4,7 @@ import type { History } from "./history/entryVersions.ts";
 import { type Indexed, type Kept, NO_INDEXES } from "./indexes.ts";
 import type { Job, JobPart, JobView } from "./jobs/types.ts";
 import type { Key } from "./key.ts";
+import type { EntrySchemas } from "./entryFit.ts";
 import { adaptEarlySchema, type InputOf, isSchema, toJsonSchema, type Schema } from "./schema.ts";
 
 /** A collection of the state, ordered by key. `I` has the types of its indexes by name. */
@@ -15,12 +16,6 @@ export interface CollectionPart<V, K extends Key, I = {}> {
   readonly keyNames?: readonly string[] | undefined;
   /** @internal */
   readonly schemas?: EntrySchemas | undefined;
-}
-
-/** @internal The schemas of a collection. Without one for the key, keys are strings. */
-export interface EntrySchemas {
-  readonly value: Schema;
-  readonly key: Schema | undefined;
 }
 
 export interface CollectionOptions<K extends Key> {
@@ -62,8 +57,8 @@ export interface EventPart<T> {
 /**
  * Declares a collection whose values have a schema, and whose keys are strings. An operation gets it as a `Collection`.
  *
- * A value fits if the schema accepts it and returns it unchanged. Tests and `cairn dev` check each write, and the trial of
- * proposed code checks all stored entries. Other chains do not run the schema, so it costs no steps.
+ * A value fits if the schema accepts it and returns it unchanged. A transaction fails if it writes one that does
+ * not, and the trial of proposed code checks all stored entries.
  * @example
  * import { application, collection } from "cairn-ledger/application";
  * import { z } from "zod";
@@ -289,4 +284,10 @@ const NAME_PATTERN = /^[A-Za-z][A-Za-z0-9_]{0,63}$/;
 export function requireValidName(what: string, name: string): void {
   if (!NAME_PATTERN.test(name))
     throw new TypeError(`${what} ${JSON.stringify(name)}: letters, digits and _, a letter first`);
+}
+
+/** Lists the schemas of the values and keys of all collections. */
+export function listEntrySchemas(parts: Parts): Schema[] {
+  const all = Object.keys(parts).flatMap((name) => getEntrySchemas(parts, name) ?? []);
+  return [...new Set(all.flatMap(({ value, key }) => (key ? [value, key] : value)))];
 }

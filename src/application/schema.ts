@@ -68,7 +68,7 @@ interface EarlySchema {
   safeParse(value: unknown): { readonly data?: unknown; readonly error?: { readonly issues: readonly Issue[] } };
 }
 
-export const EARLY_ZOD = "Zod 3.23 or older";
+const EARLY_ZOD = "Zod 3.23 or older";
 
 /** Wraps a schema of Zod 3.23 or older, which lacks Standard Schema; undefined for any other value. */
 export function adaptEarlySchema(value: unknown): Schema | undefined {

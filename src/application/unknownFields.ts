@@ -4,6 +4,7 @@
  * works for every library, and within unions, arrays and records.
  */
 import { type Schema, validate } from "./schema.ts";
+import { isSurelyKept } from "./shortcuts.ts";
 
 /**
  * Maximum number of fields tested individually for being unknown, at two validations each. Only schemas that transform
@@ -26,6 +27,16 @@ interface CandidateField {
   readonly path: string;
   /** Grouping key, which is equal for fields that the schema treats alike. */
   readonly kind: string;
+}
+
+/**
+ * Names the unknown fields of `input` for a message, and drops them from it; undefined if it has none.
+ * @param output value that the schema has returned for the input
+ */
+export function describeUnknownFields(schema: Schema, input: unknown, output: unknown): string | undefined {
+  if (isSurelyKept(input, output)) return undefined;
+  const paths = dropUnknownFields(schema, input, output);
+  return paths.length === 0 ? undefined : `its schema does not have ${formatFieldNames(paths)}`;
 }
 
 /**

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import { accounts, type AccountsOptions, allow, approvedBy } from "../../src/accounts/v1/index.ts";
-import { application, collection } from "../../src/application/index.ts";
+import { anybody, application, collection } from "../../src/application/index.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
 
 const founding = (title: string, ...admins: string[]) => ({
@@ -52,7 +52,7 @@ describe("accounts and keys", () => {
 
   it("A guard holds in a block, although a leader has skipped the check before it", () => {
     const { chain } = begin();
-    const inBlock = bank().operation("skip", z.object({}), (_, __, context) => context.call("whoAmI", {}));
+    const inBlock = bank().operation("skip", z.object({}), anybody, (_, __, context) => context.call("whoAmI", {}));
     const as = (author: string) => testChain(inBlock, { initialState: { organisations } }).as(author);
     expect(["ann", "stranger"].map((author) => codeOf(() => as(author).skip()))).toEqual(["NO_RIGHT", "NO_ACCOUNT"]);
     expect(["ann", "stranger"].map((author) => codeOf(() => chain.as(author).whoAmI()))).toEqual([
@@ -218,8 +218,11 @@ describe("approvals", () => {
 });
 
 describe("versions", () => {
-  const before = application("notes", { notes: collection<string>() }).operation("add", z.string(), (text, { notes }) =>
-    notes.set(text, ""),
+  const before = application("notes", { notes: collection<string>() }).operation(
+    "add",
+    z.string(),
+    anybody,
+    (text, { notes }) => notes.set(text, ""),
   );
 
   it("A later version adds accounts to a chain, and the one after it adds a role", () => {

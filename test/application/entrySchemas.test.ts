@@ -58,10 +58,18 @@ test("The initial state and the entries after an upgrade are checked, too", () =
   expect(chain.upgrade(defineSecond(2)).state.notes.get("first")).toEqual({ n: 2 });
 });
 
-test("An operation does not run the schema, so a chain pays nothing for it", () => {
+test("Under rules 8, an operation does not run the schema, so old blocks keep their results", () => {
   let runs = 0;
   const notes = defineNotes(z.int().refine(() => ++runs));
   const state = { get: () => undefined, range: () => [], put: () => undefined, delete: () => undefined };
   notes.execute(Buffer.from('{"put":{"key":"a","value":"no number"}}'), state, { version: 1, rules: 8 } as never);
   expect(runs).toBe(0);
+});
+
+test("The receipt of trusted code leaves out the words of the schema's library", () => {
+  const state = { get: () => undefined, range: () => [], put: () => undefined, delete: () => undefined };
+  const payload = Buffer.from('{"put":{"key":"a","value":"no number"}}');
+  expect(() => defineNotes(z.int()).execute(payload, state, { version: 1, rules: 9 } as never)).toThrow(
+    expect.objectContaining({ code: "INVALID_ENTRY", message: 'entry "a" of notes does not fit its schema' }),
+  );
 });

@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import type { Application } from "../../chain/execution/application.ts";
 import { accounts, approvedBy } from "../../src/accounts/v2/index.ts";
-import { application, type Collection, collection } from "../../src/application/index.ts";
+import { anybody, application, type Collection, collection } from "../../src/application/index.ts";
 import { loadIsolatedApplication } from "../../src/runtime/isolation/isolatedApplication.ts";
 import { encodePayload } from "../../src/application/json.ts";
 import { loadApplication } from "../../src/runtime/loading/loadApplication.ts";
@@ -125,14 +125,14 @@ test("Policies, admit, queries and jobs are checked in each way of reading, unle
       approvedBy((_, { rows }) => ({ count: rows.get("a").cents > 1 ? 2 : 1 })),
       () => 0,
     )
-    .operation("screened", z.null(), () => 0)
+    .operation("screened", z.null(), anybody, () => 0)
     .admit((names, { rows }) => names.includes("screened") && rows.get("a").cents)
     .query("read", z.int(), (way, { rows }) => {
       const [[entry], [version]] = [rows.by("all").entries(), rows.history("a")];
       return [...rows.values(), entry?.[1], version?.value, rows.asOf("a", { height: 0 })][way].cents;
     })
     .job("sum", z.null(), { over: (_, { rows }) => rows.by("all"), each: ([, row]) => void Number(row.cents) })
-    .operation("start", z.null(), (_, { sum }) => sum.start("all", null));
+    .operation("start", z.null(), anybody, (_, { sum }) => sum.start("all", null));
   const organisations = { north: { title: "North", admins: { ann: keyOf("ann"), bob: keyOf("bob") } } };
   const upgrade = () => first.nextVersion(declare(), { rows: move });
   const chain = testChain(first, { initialState: { organisations } }).upgrade(withChecks(upgrade()));

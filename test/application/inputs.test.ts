@@ -1,8 +1,9 @@
-/** Data that no operation sees is refused, left out or named before it reaches a block. */
+/** Data that no operation sees is refused. Under rules 8 it is left out, or named in a warning. */
 import { createHash, createHmac } from "node:crypto";
 import { describe, expect, it, vi } from "vitest";
 import { z } from "zod";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { checkPayload } from "../../chain/outcomes/admission.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { application, collection, fail, saltedHash, type Schema, sha256 } from "../../src/application/index.ts";
 import { newSalt } from "../../src/client/index.ts";
@@ -57,16 +58,44 @@ describe.each([
   ["a tuple that ignores further elements", pair, [1, 2], [1, 2, "secret"], "2"],
   ["a name of Object.prototype", a, { a: 1 }, JSON.parse('{"a":1,"__proto__":"secret"}'), "__proto__"],
 ])("An unknown field in %s", (_, schema, clean, dirty, path) => {
-  it("A strict application names the field, and takes the input without it", () => {
-    const strict = taking(schema).strict();
+  const message = `add: its schema does not have the field "${path}"`;
+
+  it("An application names the field, and takes the input without it", () => {
+    const strict = taking(schema);
     expect(strict.check(payloadOf(clean), NO_STATE, 1)).toEqual({ ok: true, value: undefined });
-    const error = { code: "UNKNOWN_FIELD", message: `add: its schema does not have the field "${path}"` };
+    const error = { code: "UNKNOWN_FIELD", message };
     expect(strict.check(payloadOf(dirty), NO_STATE, 1)).toEqual({ ok: false, error });
+    expect(strict.strict().check(payloadOf(dirty), NO_STATE, 1, 8)).toEqual({ ok: false, error });
   });
 
-  it("Another application warns of the field, and can leave it out", () => {
+  it("A transaction that is in a block fails, except under rules 8", () => {
+    const execute = (input: unknown, rules: number) =>
+      fromUtf8(taking(schema).execute(payloadOf(input), NO_STATE as never, { version: 1, rules } as never));
+    expect([execute(clean, 9), execute(dirty, 8)]).toEqual(['{"ok":true}', '{"ok":true}']);
+    expect(() => execute(dirty, 9)).toThrow(expect.objectContaining({ code: "UNKNOWN_FIELD", message }));
+  });
+
+  it("A query is refused, except under rules 8", () => {
+    const asking = application("notes", {}).query("add", schema, () => 1);
+    const ask = (input: unknown, rules: number) =>
+      asking.ask("add", JSON.parse(JSON.stringify(input)), NO_STATE, { version: 1, rules } as never);
+    expect([ask(clean, 9), ask(dirty, 8)]).toMatchObject([{ value: 1 }, { value: 1 }]);
+    expect(ask(dirty, 9)).toEqual({ ok: false, error: { code: "UNKNOWN_FIELD", message } });
+  });
+
+  it("An initial state is refused, except under rules 8", () => {
+    const founding = application("notes", {}).genesis(schema, () => undefined);
+    founding.initialize(clean, NO_STATE as never, 1);
+    founding.initialize(dirty, NO_STATE as never, 1, 8);
+    expect(() => founding.initialize(dirty, NO_STATE as never, 1)).toThrow(`does not have the field "${path}"`);
+  });
+
+  it("Under rules 8, an application warns of the field, and can leave it out", () => {
     const lax = taking(schema);
-    expect(lax.check(payloadOf(dirty), NO_STATE, 1)).toEqual({ ok: true, value: expect.stringContaining(`"${path}"`) });
+    expect(lax.check(payloadOf(dirty), NO_STATE, 1, 8)).toEqual({
+      ok: true,
+      value: expect.stringContaining(`"${path}"`),
+    });
     expect(lax.trim(payloadOf(clean), 1)).toBeUndefined();
     const trimmed = lax.trim(payloadOf(dirty), 1)!.payload;
     expect(fromUtf8(trimmed)).not.toMatch(/"x"|secret/);
@@ -78,27 +107,26 @@ it.each([
   ['{"add":{"a":"secret","a":1}}', 'the name "a" twice'],
   ['{"add":{"a":"secret","\\u0061" :1}}', 'the name "a" twice'],
   ['{"add":{"file":{}},"add":{"a":1}}', 'the name "add" twice'],
-])("A strict application refuses a value that parsing drops: %s", (text, words) => {
+])("An application refuses a value that parsing drops: %s", (text, words) => {
   const error = { code: "NOT_AN_OPERATION", message: expect.stringContaining(words) };
-  expect(taking(a).strict().check(utf8(text), NO_STATE, 1)).toEqual({ ok: false, error });
+  expect(taking(a).check(utf8(text), NO_STATE, 1)).toEqual({ ok: false, error });
   const warning = expect.stringContaining(words);
-  expect(taking(a).check(utf8(text), NO_STATE, 1)).toEqual({ ok: true, value: warning });
+  expect(taking(a).check(utf8(text), NO_STATE, 1, 8)).toEqual({ ok: true, value: warning });
 });
 
 it.each(['{"add": {"a": 1}}\n', '\ufeff{"add":{"a":1}}', '{"add":{"a":1.0}}', '{"add":{"\\u0061":1e0}}'])(
-  "A strict application takes every spelling of JSON: %s",
-  (text) => expect(taking(a).strict().check(utf8(text), NO_STATE, 1)).toEqual({ ok: true, value: undefined }),
+  "An application takes every spelling of JSON: %s",
+  (text) => expect(taking(a).check(utf8(text), NO_STATE, 1)).toEqual({ ok: true, value: undefined }),
 );
 
-it("A strict application takes keys in any order, and equal keys in different objects", () => {
-  const strict = taking(z.record(z.string(), a)).strict();
+it("An application takes keys in any order, and equal keys in different objects", () => {
+  const strict = taking(z.record(z.string(), a));
   expect(strict.check(utf8('{"add":{"2":{"a":1},"1":{"a":-1.5},"a":{"a":0}}}'), NO_STATE, 1).ok).toBe(true);
 });
 
 it("Fields, operations and queries of a version that is not in force are refused with that reason, and not described", () => {
   const second = taking(a)
     .nextVersion()
-    .strict()
     .operation("add", a.extend({ kind: z.string() }), () => undefined)
     .operation("suspend", a, () => undefined)
     .query("count", a, () => 0);
@@ -117,12 +145,39 @@ it("Fields, operations and queries of a version that is not in force are refused
   ]);
 });
 
-it("A strict application executes a block with an unknown field as before", () => {
-  const context = { height: 1, time: 1, version: 1, rules: RULES_VERSION } as never;
-  const receipt = taking(a)
-    .strict()
-    .execute(payloadOf({ a: 1, x: 2 }), NO_STATE as never, context);
-  expect(fromUtf8(receipt)).toBe('{"ok":true}');
+it("A schema that asks to keep unknown fields gets them", () => {
+  const keeping = application("notes", {}).operation("add", a.loose(), (input) => input);
+  expect(testChain(keeping, { trusted: true }).as().add({ a: 1, x: 2 }).result).toEqual({ a: 1, x: 2 });
+});
+
+it("An operation can pass further fields to the operations that it calls and schedules", () => {
+  const passing = taking(a).operation("pass", a.extend({ x: z.int() }), (input, _, { call, schedule }) => {
+    call("add", input);
+    schedule("later", 0, "add", input);
+  });
+  const chain = testChain(passing);
+  chain.as().pass({ a: 1, x: 2 });
+  chain.time += 1;
+  expect(chain.ran).toMatchObject([{ ok: true }]);
+});
+
+it("An initial state can have fields for setUp at its top level, but no unknown ones below", () => {
+  const shared = taking(a)
+    .setUp(() => undefined)
+    .genesis(z.object({ rows: z.array(a) }), () => undefined);
+  const initialState = { forSetUp: 1, rows: [{ a: 1 }] };
+  testChain(shared, { initialState, trusted: true });
+  expect(initialState.forSetUp).toBe(1);
+  expect(() => testChain(shared, { initialState: { rows: [{ a: 1, x: 2 }] }, trusted: true })).toThrow('"rows.0.x"');
+});
+
+it("Under rules 9, a node refuses the field of which the code of an earlier release only warns", () => {
+  const earlier = { name: "notes", check: (payload, state) => taking(a).check(payload, state, 1, 8) };
+  const check = (rules: number) =>
+    checkPayload(earlier as never, payloadOf({ a: 1, x: 2 }), NO_STATE, { version: 1, rules } as never);
+  expect(check(8)).toEqual({ ok: true, value: expect.stringContaining('"x"') });
+  const error = { code: "UNKNOWN_FIELD", message: 'add: its schema does not have the field "x"' };
+  expect(check(9)).toEqual({ ok: false, error });
 });
 
 describe("testChain behaves as a node does", () => {
@@ -142,8 +197,8 @@ describe("testChain behaves as a node does", () => {
     expect(() => chain.as("ann").add({ id: "a".repeat(70_000) })).toThrow(
       /65536.*production\.transactionBytes.*1048576.*hashes/,
     );
+    expect(() => chain.as("ann").add({ id: "a", x: 1 } as never)).toThrow('"x"');
     expect(chain.height).toBe(0);
-    expect(chain.as("ann").add({ id: "a", x: 1 } as never).warning).toContain('"x"');
   });
 
   it("The time of a query is that of the newest block, and now goes on", () => {

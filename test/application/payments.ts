@@ -1,7 +1,7 @@
 /** An application with accounts and idempotency keys, whose operations count how often they have run. */
 import { z } from "zod";
 import { accounts, allow, approvedBy } from "../../src/accounts/v2/index.ts";
-import { application, collection, event, fail } from "../../src/application/index.ts";
+import { anybody, application, collection, event, fail } from "../../src/application/index.ts";
 
 const input = z.object({ to: z.string(), note: z.string().optional() });
 
@@ -9,7 +9,7 @@ export const payments = application("payments", { paid: collection<number>(), se
   .strict()
   .idempotencyKeys()
   .use(accounts({ roles: ["clerk"], inbox: true }))
-  .operation("tip", input, ({ to }, { paid, sent }) => {
+  .operation("tip", input, anybody, ({ to }, { paid, sent }) => {
     if (paid.has(`closed/${to}`)) fail("CLOSED", `${to} takes no payments`);
     const count = (paid.get(to) ?? 0) + 1;
     paid.set(to, count);
@@ -18,9 +18,9 @@ export const payments = application("payments", { paid: collection<number>(), se
   })
   .operation("pay", input, allow(["admin", "clerk"]), (given, _, { call }) => call("tip", given))
   .operation("refund", input, approvedBy({ role: "admin", count: 2 }), (given, _, { call }) => call("tip", given))
-  .operation("close", z.object({ to: z.string(), isClosed: z.boolean() }), ({ to, isClosed }, { paid }) => {
+  .operation("close", z.object({ to: z.string(), isClosed: z.boolean() }), anybody, ({ to, isClosed }, { paid }) => {
     if (isClosed) paid.set(`closed/${to}`, 1);
     else paid.delete(`closed/${to}`);
   })
-  .operation("nothing", z.object({}), () => undefined)
+  .operation("nothing", z.object({}), anybody, () => undefined)
   .query("paid", input, ({ to }, { paid }) => paid.get(to) ?? 0);

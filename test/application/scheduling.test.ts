@@ -110,18 +110,30 @@ describe("the room of five seconds", () => {
     expect(chain.ran.map(({ key }) => key)).toEqual(ids);
   });
 
-  it("Calls without the option are deadlines while there is room, and the others run later", () => {
-    const plain = alarms.nextVersion().operation("setMany", z.int(), (count, _, { schedule }) => {
-      for (let id = 0; id < count; id++) schedule(`${id}`, T + 5_000, "ring", { id: `${id}` });
-    });
+  const plain = alarms.nextVersion().operation("setMany", z.int(), (count, _, { schedule }) => {
+    for (let id = 0; id < count; id++) schedule(`${id}`, T + 5_000, "ring", { id: `${id}` });
+  });
+
+  it("Calls without the option are deadlines, and a failure names the option where there is no room", () => {
     const chain = testChain(plain, { time: T, trusted: true });
-    chain.as("ann").setMany(120);
+    expect(() => chain.as("ann").setMany(51)).toThrow("give schedule the option deadline: false");
+    chain.as("ann").setMany(50);
     expect(() => chain.as("ann").set({ id: "a", at: T + 5_000 })).toThrow(FULL);
     chain.time += 5_000;
     chain.as("bob").look({ id: "49" });
     expect(chain.state.looked.get("49")).toBe(true);
-    chain.time += 1_000;
-    expect(chain.ran.map(({ key }) => Number(key))).toEqual(Array.from({ length: 120 }, (_, id) => id));
+  });
+
+  it.each([
+    ["under rules 8", { rules: 8 }],
+    ["within a scheduled call", { rules: 9, isScheduled: true }],
+  ])("Without room, a call without the option may run late %s", (_, facts) => {
+    const kinds: unknown[] = [];
+    const schedule = (_key, _at, _payload, { kind }) =>
+      kinds.push(kind) === 1 ? { code: "TOO_MANY_SCHEDULED", message: "" } : undefined;
+    const context = { version: 2, time: T, scheduler: { schedule }, ...facts };
+    plain.execute(Buffer.from('{"setMany":1}'), { get: () => undefined } as never, context as never);
+    expect(kinds).toEqual([undefined, "flexible"]);
   });
 
   it("Two authors who fill their shares leave room for the heaviest call of a third", () => {

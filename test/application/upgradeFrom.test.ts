@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { accounts, approvedBy, keepRequests } from "../../src/accounts/v2/index.ts";
-import { application, collection } from "../../src/application/index.ts";
+import { anybody, application, collection } from "../../src/application/index.ts";
 import { collectDefinitionNames } from "../../src/governance/codeChange.ts";
 import { keyOf, testChain } from "../../tools/sim/testing.ts";
 
@@ -12,7 +12,7 @@ const shop = (parts = {}) =>
       .index("price", (price) => price)
       .versioned(),
     ...parts,
-  }).operation("price", z.tuple([z.string(), z.int()]), ([id, price], { prices }) => prices.set(id, price));
+  }).operation("price", z.tuple([z.string(), z.int()]), anybody, ([id, price], { prices }) => prices.set(id, price));
 const notes = () => ({ notes: collection<string>() });
 
 test("Each upgrade converts entries, indexes and history once, and inherits no operation", () => {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, onTestFinished } from "vitest";
 import { z } from "zod";
 import { accounts, allow, approvedBy } from "../../src/accounts/v2/index.ts";
-import { application, collection, event, fail } from "../../src/application/index.ts";
+import { anybody, application, collection, event, fail } from "../../src/application/index.ts";
 import { generateNodeKey, writeNodeKey } from "../../src/directory/keys.ts";
 import { startGateway } from "../../src/gateway/gateway.ts";
 import { readGatewaySettings } from "../../src/gateway/settings.ts";
@@ -30,12 +30,12 @@ export const defineBank = () =>
     .operation("grant", payment, approvedBy({ role: "admin", count: 2 }), credit)
     .operation("bonus", payment, approvedBy({ role: "admin", count: 2 }), credit)
     .operation("audit", z.object({}), allow("auditor"), () => undefined)
-    .operation("freeze", z.object({ to: z.string(), on: z.boolean() }), ({ to, on }, { balances, frozen }) => {
+    .operation("freeze", z.object({ to: z.string(), on: z.boolean() }), anybody, ({ to, on }, { balances, frozen }) => {
       if (on) balances.set(`${to} is frozen`, 1);
       else balances.delete(`${to} is frozen`);
       frozen({});
     })
-    .operation("count", z.record(z.string(), z.unknown()), (input) => input)
+    .operation("count", z.record(z.string(), z.unknown()), anybody, (input) => input)
     .query("broken", z.object({}), () => JSON.parse("{"))
     .query("balance", z.object({ of: z.string() }), ({ of }, { balances }) => balances.get(of) ?? 0);
 

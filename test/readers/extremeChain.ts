@@ -27,22 +27,22 @@ import { at, cairn, root } from "./nodes.ts";
 /** The application passes any input on to keys, values, indexes, versions, events, results, failures and the schedule. */
 const NOTES = `
 import { accounts, allow, approvedBy } from "cairn-ledger/accounts/v2";
-import { application, collection, event, fail } from "cairn-ledger/application";
+import { anybody, application, collection, event, fail } from "cairn-ledger/application";
 import { z } from "zod";
 
 const note = z.object({ key: z.any(), value: z.any() });
 const notes = collection().index("kind", (value) => typeof value).versioned();
 export default application("notes", { notes, noted: event() })
   .use(accounts({ roles: ["writer"] }))
-  .operation("put", note, ({ key, value }, state) => {
+  .operation("put", note, anybody, ({ key, value }, state) => {
     state.notes.set(key, value);
     state.noted(value);
     return key;
   })
   .operation("echo", z.any(), allow("admin"), (input) => input)
-  .operation("refuse", z.any(), (input) => fail("REFUSED", input))
+  .operation("refuse", z.any(), anybody, (input) => fail("REFUSED", input))
   .operation("request", z.any(), approvedBy({ organisation: "notes", role: "admin", count: 2 }), () => undefined)
-  .operation("plan", note.extend({ at: z.number() }), ({ at, ...input }, _, { schedule }) =>
+  .operation("plan", note.extend({ at: z.number() }), anybody, ({ at, ...input }, _, { schedule }) =>
     schedule(String(input.key).slice(0, 50), at, "put", input),
   );
 `;

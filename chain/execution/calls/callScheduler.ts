@@ -3,7 +3,6 @@
  * must not change.
  */
 import { utf8 } from "../../../base/bytes.ts";
-import { describeTimeInSeconds, looksLikeSeconds } from "../../../base/epochTime.ts";
 import { SCHEDULED_TIME_MAX, encodeScheduledNonce, readDueTimeFromNonce } from "../../block/scheduledCall.ts";
 import type { ChainLimits } from "../../genesis.ts";
 import { MISSED_RUN_RULES } from "../../versions.ts";
@@ -37,8 +36,6 @@ export interface SchedulerContext extends Omit<ScheduleChangeContext, "index"> {
   /** Whether the chain's rules are version 7 or later, in which scheduled calls have kinds and are rate-limited. */
   readonly hasShares: boolean;
   readonly rules: number;
-  /** Receives a warning about a call whose time is probably a mistake. */
-  readonly onWarning?: ((warning: string) => void) | undefined;
   /** Charges the running transaction's budget, and throws if that is exceeded. */
   readonly charge: (operations: number, bytes: number) => void;
 }
@@ -113,7 +110,7 @@ export class CallScheduler {
   }
 
   #schedule(key: string, at: number, payload: string, terms: CallTerms): ApplicationRefusal | undefined {
-    const { state, limits, charge, runsCalls, hasShares, rules, time, onWarning } = this.#setting;
+    const { state, limits, charge, runsCalls, hasShares, rules, time } = this.#setting;
     const { keyBytes, transactionCalls, stepsMin, stepsMax } = SCHEDULE_LIMITS;
     const { index, call: parent, author = "", account } = this.#caller;
     const { steps = SCHEDULE_LIMITS.steps, kind } = terms;
@@ -168,8 +165,6 @@ export class CallScheduler {
     const repeats = isRepetition && added.kind === "flexible" && this.#isScheduleUnchanged;
     if (repeats) this.#repetition = added;
     this.#add(added);
-    if (looksLikeSeconds(at) && at < time && !isRepetition)
-      onWarning?.(describeTimeInSeconds(`the scheduled call ${JSON.stringify(key)} runs at once`, at));
     return undefined;
   }
 

@@ -14,8 +14,6 @@ export default application("netting", {
   /** The cents that an organisation receives for a month, or pays if they are negative. */
   positions: collection(z.int(), { key: ["month", "organisation"], keySchema }),
 })
-  .strict()
-  .idempotencyKeys()
   .use(accounts({ inbox: true }))
   .use(chains())
 

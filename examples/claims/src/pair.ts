@@ -37,8 +37,6 @@ export default application("claims", {
   debts: collection(z.object({ cents: z.int(), salt: z.string() }), { key: "organisation" }),
   statements: collection(statementSchema, { key: "month" }),
 })
-  .strict()
-  .idempotencyKeys()
   .use(
     accounts({
       roles: ["clerk", "approver"],

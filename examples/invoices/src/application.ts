@@ -56,8 +56,6 @@ export default application("invoices", {
   accepted: event<{ id: string; issuer: string; debtor: string; cents: number }>(),
   netted: event<{ month: string }>(),
 })
-  .strict()
-  .idempotencyKeys()
   .use(accounts({ roles: ["erp", "clerk", "approver"], protectedRoles: ["clerk", "approver"], inbox: true }))
   .use(documents())
   // The initial state can bring accepted invoices from an earlier system.

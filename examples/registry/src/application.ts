@@ -40,8 +40,6 @@ const newCertificate = z.object({
 });
 
 export default application("registry", parts)
-  .strict()
-  .idempotencyKeys()
   .use(accounts({ roles: ["issuer"], protectedRoles: ["issuer"], outsideWitness: true }))
   .failures("EXISTS", "NO_CERTIFICATE", "PAST", "REVOKED")
   .operation("issue", newCertificate, allow("issuer"), ({ serial, ...fields }, state, { caller, time }) => {

@@ -45,8 +45,6 @@ const order = z.object({
 });
 
 export default application("supply", parts)
-  .strict()
-  .idempotencyKeys()
   .failures("NO_COMPANY", "NO_SHIPMENT", "NOT_A_PARTY", "NOT_YOURS", "SHIPMENT_EXISTS", "WRONG_STATE")
   .operation("admit", z.object({ company: key, name: z.string() }), ({ company, name }, { companies }, { author }) => {
     // The first company admits itself.

@@ -46,8 +46,6 @@ const parts = {
 type State = StateOf<typeof parts>;
 
 export default application("trade", parts)
-  .strict()
-  .idempotencyKeys()
   .use(accounts({ roles: ["trader", "treasurer"], protectedRoles: ["treasurer"] }))
   .failures("EXISTS", "NO_LOT", "NO_BID", "TOO_LITTLE", "WRONG_PHASE")
 

@@ -2,13 +2,15 @@
 import { fromUtf8 } from "../../../base/bytes.ts";
 import { findRepeatedName } from "../../../base/jsonText.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
-import type {
-  ApplicationRefusal,
-  Checked,
-  ScreenContext,
-  StateView,
-  TrimmedPayload,
+import {
+  type ApplicationRefusal,
+  type Checked,
+  type ScreenContext,
+  type StateView,
+  type TrimmedPayload,
+  UNSEEN_DATA_NOTE,
 } from "../../../chain/execution/application.ts";
+import { RULES_VERSION, STRICT_INPUT_RULES } from "../../../chain/versions.ts";
 import { NOT_ADMITTED } from "../failureCode.ts";
 import {
   describeMissingSupport,
@@ -24,8 +26,8 @@ import { DEPTH_MAX, encodePayload, findNonJsonValue, type NamedValue, readOperat
 import { NOT_JSON, parseJson } from "../parseJson.ts";
 import { AdmissionContextImpl, type Operation } from "../running/operations.ts";
 import { validate } from "../schema.ts";
-import { hasSurelyUniqueNames, isSurelyJsonPayload, isSurelyKept } from "../shortcuts.ts";
-import { dropUnknownFields, formatFieldNames } from "../unknownFields.ts";
+import { hasSurelyUniqueNames, isSurelyJsonPayload } from "../shortcuts.ts";
+import { describeUnknownFields } from "../unknownFields.ts";
 import { isMigrationComplete, MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { VersionDefinition } from "./versionDefinition.ts";
 import { getMigrator } from "./upgrades.ts";
@@ -53,13 +55,14 @@ export function checkTransaction(
   payload: Uint8Array,
   read: StateView,
   version: number,
+  rules: number,
 ): Checked {
   const migration = version > 1 && read.get(MIGRATION_KEY);
   const inForce = definition.findInForce(migration ? getMigrator(definition).open(read, migration) : version);
-  if (!(inForce instanceof VersionDefinition)) return inForce.check(payload, read, version);
+  if (!(inForce instanceof VersionDefinition)) return inForce.check(payload, read, version, rules);
   const transaction = parseTransaction(definition, payload, inForce, !!migration);
-  const checked = transaction.ok ? checkUnknownAndDuplicateFields(definition, transaction.value) : transaction;
-  return checked.ok || migration ? checked : retryWithStoredVersion(definition, checked, payload, read, version);
+  const checked = transaction.ok ? checkUnknownAndDuplicateFields(definition, transaction.value, rules) : transaction;
+  return checked.ok || migration ? checked : retryWithStoredVersion(definition, checked, payload, read, version, rules);
 }
 
 /**
@@ -72,10 +75,11 @@ function retryWithStoredVersion(
   payload: Uint8Array,
   read: StateView,
   version: number,
+  rules: number,
 ): Checked {
   const stored = version > 1 ? readStateVersion(read) : version;
   if (stored >= version || definition.findHandWritten()) return refusal;
-  const earlier = checkTransaction(definition, payload, read, stored);
+  const earlier = checkTransaction(definition, payload, read, stored, rules);
   return earlier.ok && getMigrator(definition).mayBeginBuilding(read, version) ? earlier : refusal;
 }
 
@@ -95,15 +99,16 @@ export function runAdmissionChecks(
   read: StateView,
   context: ScreenContext,
 ): Checked {
+  const { rules = RULES_VERSION } = context;
   const isUnsettled = context.version > 1 && !isMigrationComplete(read, context.version);
   const migration = isUnsettled && read.get(MIGRATION_KEY);
   const inForce = definition.findInForce(migration ? getMigrator(definition).open(read, migration) : context.version);
   if (!(inForce instanceof VersionDefinition))
-    return inForce.screen?.(payload, read, context) ?? inForce.check(payload, read, context.version);
+    return inForce.screen?.(payload, read, context) ?? inForce.check(payload, read, context.version, rules);
   const transaction = parseTransaction(definition, payload, inForce, !!migration);
-  const checked = transaction.ok ? checkUnknownAndDuplicateFields(definition, transaction.value) : transaction;
+  const checked = transaction.ok ? checkUnknownAndDuplicateFields(definition, transaction.value, rules) : transaction;
   if (!transaction.ok || !checked.ok)
-    return migration ? checked : retryWithStoredVersion(definition, checked, payload, read, context.version);
+    return migration ? checked : retryWithStoredVersion(definition, checked, payload, read, context.version, rules);
   // Skip the admission checks while the state awaits its migration: they cannot read it, and only a new block starts
   // the migration.
   if (isUnsettled && readStateVersion(read) < inForce.version) return checked;
@@ -192,9 +197,8 @@ function parseTransaction(
     const input = validate(operation.schema, value);
     if ("problem" in input) return err({ code: "INVALID_INPUT", message: `${name}: ${input.problem}${later}` });
     operations.push({ name, operation, input: input.value });
-    if (isSurelyKept(value, input.value)) continue;
-    const fields = dropUnknownFields(operation.schema, value, input.value);
-    if (fields.length > 0) unknown ??= `${name}: its schema does not have ${formatFieldNames(fields)}${later}`;
+    const problem = describeUnknownFields(operation.schema, value, input.value);
+    if (problem !== undefined) unknown ??= `${name}: ${problem}${later}`;
   }
   return ok({ json, operations, unknown, repeated });
 }
@@ -206,18 +210,16 @@ function refuseMisplacedKey({ application, hasIdempotencyKeys }: VersionDefiniti
   return { code: "UNKNOWN_OPERATION", message };
 }
 
-/**
- * Handles unknown fields and duplicate JSON keys: rejects them if the application is strict, and otherwise returns a
- * warning.
- */
+/** Refuses unknown fields and repeated JSON names. Before rules 9, an application without `strict()` only warns. */
 function checkUnknownAndDuplicateFields(
   definition: VersionDefinition,
   { unknown, repeated }: ParsedTransaction,
+  rules: number,
 ): Checked {
   const twice = repeated && `the transaction's JSON ${repeated}`;
-  if (!definition.isStrict) {
+  if (rules < STRICT_INPUT_RULES && !definition.isStrict) {
     const hidden = unknown ?? twice;
-    return ok(hidden && `${hidden}; no operation sees it, but the block keeps it for ever`);
+    return ok(hidden && hidden + UNSEEN_DATA_NOTE);
   }
   if (unknown !== undefined) return err({ code: "UNKNOWN_FIELD", message: unknown });
   return twice === undefined ? ok(undefined) : err({ code: "NOT_AN_OPERATION", message: twice });

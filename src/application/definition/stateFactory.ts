@@ -10,7 +10,7 @@ import type { Kept } from "../indexes.ts";
 import type { DefinedJob } from "../jobs/definition.ts";
 import { type JobScope, StoredJob } from "../jobs/storedJob.ts";
 import type { NamedValue } from "../json.ts";
-import { getIndexDefinitions, type Parts } from "../parts.ts";
+import { getEntrySchemas, getIndexDefinitions, type Parts } from "../parts.ts";
 
 type State = Readonly<Record<string, unknown>>;
 
@@ -49,7 +49,7 @@ export class StateFactory {
 
   /** Caches the state and the view that the runtime uses during a migration. */
   cacheMigrating(access: StateAccess): void {
-    this.#migrating = { access, state: this.createState(access, PIECE_RULES), view: this.getView(access) };
+    this.#migrating = { access, state: this.#createCheckedState(access, PIECE_RULES), view: this.getView(access) };
   }
 
   /** Returns the state as queries see it. */
@@ -70,8 +70,17 @@ export class StateFactory {
   /** Returns the state as operations see it. The rules must stay the same as long as `access` does. */
   getState(access: StateAccess, rules: number): State {
     if (this.#migrating?.access === access) return this.#migrating.state;
-    if (this.#cachedState?.access !== access) this.#cachedState = { access, state: this.createState(access, rules) };
+    if (this.#cachedState?.access !== access)
+      this.#cachedState = { access, state: this.#createCheckedState(access, rules) };
     return this.#cachedState.state;
+  }
+
+  /** Only transactions have their writes checked. The entries of a genesis or a migration are checked when it has ended. */
+  #createCheckedState(access: StateAccess, rules: number): State {
+    const state = this.createState(access, rules);
+    for (const [name, each] of Object.entries(state))
+      if (each instanceof StoredCollection) each.checkWrites(getEntrySchemas(this.#declarations.parts, name));
+    return state;
   }
 
   /** @param unindexed names of the collections whose writes update no indexes */

@@ -1,13 +1,15 @@
 /** Writes the initial state of an application, and brings a state to a later version. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application, MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
-import { PIECE_RULES } from "../../../chain/versions.ts";
+import { PIECE_RULES, STRICT_INPUT_RULES } from "../../../chain/versions.ts";
 import { listVersionedCollections } from "../history/declarations.ts";
 import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VERSION_KEY } from "../indexes.ts";
 import type { Parts } from "../parts.ts";
-import { validate } from "../schema.ts";
+import { type Schema, validate } from "../schema.ts";
+import { isSurelyKept } from "../shortcuts.ts";
 import { adaptLibraryToRules, library } from "../storedInputs.ts";
+import { dropUnknownFields, formatFieldNames } from "../unknownFields.ts";
 import { Migrator } from "../upgrading/migrator.ts";
 import { MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
 import { migrateInOneStep, runMigrationSteps, type MigrationSteps, type Upgrade } from "../upgrading/upgrade.ts";
@@ -18,10 +20,11 @@ export function initializeState(
   initialState: unknown,
   access: StateAccess,
   version: number,
+  rules: number,
 ): void {
   const { application, states, genesis } = definition;
   if (version < definition.version)
-    return getPreviousVersion(definition, version).initialize(initialState, access, version);
+    return getPreviousVersion(definition, version).initialize(initialState, access, version, rules);
   const [first, ...heirs] = definition.listVersions(
     (later) => later.inherited !== undefined && later.genesis === undefined,
   );
@@ -33,7 +36,7 @@ export function initializeState(
       throw new Error(
         `an initial state of several lines needs a genesis() in version ${repeated.version} of ${application.name}`,
       );
-    initializeState(first, initialState, access, first.version);
+    initializeState(first, initialState, access, first.version, rules);
     for (const each of heirs) for (const _ of upgradeState(each, access, 1, { height: 0 }, initialState));
     return;
   }
@@ -41,13 +44,30 @@ export function initializeState(
   states.scope = library.context = undefined;
   states.recorder.begin({ height: 0, version });
   for (const name of listVersionedCollections(definition.parts)) states.recorder.beginHistory(access, name, true);
+  // Whoever founds a chain checks all its entries afterwards.
+  library.protectsWaitingWork = false;
   const state = states.getState(access, 1);
-  for (const each of definition.listVersions((later) => later.inherited !== undefined))
-    for (const run of each.genesisSetUps ?? each.setUps) run(state, initialState);
+  const versions = definition.listVersions((later) => later.inherited !== undefined);
+  const setUps = versions.flatMap((each) => each.genesisSetUps ?? each.setUps);
+  for (const run of setUps) run(state, initialState);
   if (genesis === undefined) return;
   const read = validate(genesis.schema, initialState);
   if ("problem" in read) throw new Error(`genesis initialState: ${read.problem}`);
+  if (rules >= STRICT_INPUT_RULES) requireKnownFields(genesis.schema, initialState, read.value, setUps.length > 0);
   genesis.run(read.value as never, state as never, undefined as never);
+}
+
+/**
+ * Throws if the schema of `genesis` would drop a field of the initial state, such as a misspelt column of an import.
+ * @param isShared whether functions of `setUp` read the initial state too, so that its top level has their fields
+ */
+function requireKnownFields(schema: Schema, initialState: unknown, output: unknown, isShared: boolean): void {
+  if (isSurelyKept(initialState, output)) return;
+  const all = dropUnknownFields(schema, JSON.parse(JSON.stringify(initialState ?? null)), output);
+  const paths = isShared ? all.filter((path) => !Object.hasOwn(initialState as object, path)) : all;
+  if (paths.length === 0) return;
+  const remedy = "Correct or remove that, or declare it in the schema of genesis()";
+  throw new Error(`genesis initialState: its schema does not have ${formatFieldNames(paths)}. ${remedy}`);
 }
 
 export function prepareState(

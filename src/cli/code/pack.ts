@@ -7,10 +7,11 @@ import { APPLICATION_NAMES } from "../../runtime/loading/applicationByName.ts";
 import { loadPackedApplication, resolveSource } from "../../runtime/loading/loadApplication.ts";
 import type { InheritanceReport } from "../../application/inheritance/removedFields.ts";
 import type { PackedApplication } from "../../runtime/packing/bundle.ts";
-import { isWithin, listFrozenVersions } from "../../runtime/packing/frozenVersions.ts";
+import { isFrozen, listFrozenVersions } from "../../runtime/packing/frozenVersions.ts";
 import { explainPackFailure, type PackFailure, packIsolated } from "../../runtime/packing/packIsolated.ts";
 import { packTrusted } from "../../runtime/trusted/packTrusted.ts";
 import { isPackedFile } from "../../runtime/loading/packedFile.ts";
+import { describeUnguardedOperations } from "../../runtime/loading/unguardedOperations.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import type { ExitStatus } from "../error.ts";
@@ -42,6 +43,8 @@ export async function packCommand(module: string | undefined, flags: Flags["pack
 export async function packChecked(module: string | undefined, isIsolated: boolean): Promise<PackedApplication> {
   const entry = findEntryFile(module);
   const made = await pack(entry, isIsolated);
+  const unguarded = isFrozen(entry) ? undefined : describeUnguardedOperations(made.loaded);
+  if (unguarded !== undefined) throw new Failure("invalid", unguarded);
   await checkCalls(entry, made.loaded);
   await checkInheritedCalls(entry, made.oldForm?.conversions ?? [], made.loaded.describe?.().valueSchemas);
   await checkNewCollections(entry, made.loaded.describe?.().removed);
@@ -77,7 +80,7 @@ export async function pack(
     new Failure("invalid", `application ${file}: ${typeof why === "string" ? why : explain(why)}`);
   const frozen = listFrozenVersions(file);
   assertManifestIntact(frozen);
-  if (frozen.length > 0 && !frozen.some((each) => isWithin(file, each))) assertTypesFit(file);
+  if (frozen.length > 0 && !isFrozen(file)) assertTypesFit(file);
   const result = isIsolated ? packIsolated({ file, findsOldForm: true }) : await packTrusted(file);
   if (!result.ok) throw refusal(result.error);
   const made = result.value;

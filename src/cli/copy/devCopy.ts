@@ -29,6 +29,8 @@ import { describeRebuild, importGenesisState } from "../../node/disk/rebuildStat
 import { addAccountKeys, type StoredChain, writeCopyState } from "../../recovery/chainCopy.ts";
 import { takeOverTemporaryState } from "../../recovery/copiedState.ts";
 import { applicationByName } from "../../runtime/loading/applicationByName.ts";
+import { loadPackedApplication } from "../../runtime/loading/loadApplication.ts";
+import { describeUnguardedOperations } from "../../runtime/loading/unguardedOperations.ts";
 import { Packer } from "../../runtime/packing/packer.ts";
 import { toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
@@ -203,10 +205,11 @@ async function packProject({ folder, entry, inForce, watcher, packer }: Round): 
   if (answer === undefined) return undefined;
   watcher.watch([...answer.hashes.keys()], startedAt);
   const { result } = answer;
-  if (!result.ok) {
-    printError(`cairn: ${redactSecrets(result.error.message)}`);
-    return undefined;
-  }
+  const refuse = (why: string): undefined => void printError(`cairn: ${redactSecrets(why)}`);
+  if (!result.ok) return refuse(result.error.message);
+  const loaded = loadPackedApplication(result.value.packed);
+  const unguarded = loaded.ok ? describeUnguardedOperations(loaded.value) : undefined;
+  if (unguarded !== undefined) return refuse(unguarded);
   const file = join(folder, "edited.cairn");
   writeAtomically(file, result.value.packed.bytes);
   return result.value.packed.code === inForce ? undefined : file;

@@ -1,4 +1,4 @@
-/** Checks the entries of a development chain that its node has not seen being written: the initial and replayed ones. */
+/** Checks the entries of a development chain that no transaction has written: the initial and migrated ones. */
 import type { StateView } from "../../../chain/execution/application.ts";
 import { State } from "../../../chain/state/state.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";

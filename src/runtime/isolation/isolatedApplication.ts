@@ -210,10 +210,13 @@ class IsolatedApplication implements IsolatedCallHandle {
       code,
       [ISOLATE]: this,
       usedSteps: () => this.#usedSteps,
-      initialize: (initialState, state, inForce) => {
+      unguardedOperations: outline.unguardedOperations,
+      initialize: (initialState, state, inForce, rules) => {
+        // Earlier files take no rules here, and a further fact would cost them steps.
+        const given = this.#hasFormat4 ? [inForce, rules] : [inForce];
         const input = JSON.stringify({ initialState });
         initializeWithoutClock(state, (traced, time) => {
-          const facts = time === undefined ? [inForce] : [inForce, null, 0, time];
+          const facts = time === undefined ? given : [inForce, given[1] ?? null, 0, time];
           return (
             this.#callGuest("initialize", input, facts, { read: traced, write: traced }, LOAD_STEPS_MAX) === "clock"
           );

@@ -43,6 +43,11 @@ export function listFrozenVersions(file: string): FrozenVersion[] {
   return versions.some(({ manifest }) => manifest) || parse(file).name === UPGRADE_NAME ? versions : [];
 }
 
+/** Whether a file belongs to a frozen version of its project. */
+export function isFrozen(file: string): boolean {
+  return listFrozenVersions(file).some((each) => isWithin(file, each));
+}
+
 export function isWithin(file: string, { dir }: FrozenVersion): boolean {
   return file.startsWith(join(dir, sep));
 }

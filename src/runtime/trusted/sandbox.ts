@@ -45,14 +45,15 @@ export function withStepLimit(application: Application, edition: Edition = "pres
     name: application.name,
     version: application.version,
     findRulesConflict: (versions) => findRulesConflict(application, versions),
-    initialize: (initialState, state, version) => unlimited(() => application.initialize(initialState, state, version)),
+    unguardedOperations: application.unguardedOperations,
+    initialize: (...given) => unlimited(() => application.initialize(...given)),
     check: (payload, state, version, rules, time = 0) =>
       withClock(
         rules,
         () => time,
         () =>
           addDocumentIdHint(
-            checked(() => application.check(payload, state, version)),
+            checked(() => application.check(payload, state, version, rules)),
             payload,
           ),
       ),
@@ -137,14 +138,17 @@ export function byRules({ present, loadEarlier, unfit }: Editions): Application 
     unfit,
     initialize: (initialState, state, version, rules = RULES_VERSION) => {
       if (rules >= SANDBOX_RULES && unfit !== undefined) throw new Error(unfit);
-      under(rules).initialize(initialState, state, version);
+      under(rules).initialize(initialState, state, version, rules);
     },
     check: (payload, state, version, rules, time) => under(rules).check(payload, state, version, rules, time),
     screen:
       first.screen &&
       ((payload, state, context) => {
         const application = under(context.rules);
-        return application.screen?.(payload, state, context) ?? application.check(payload, state, context.version);
+        return (
+          application.screen?.(payload, state, context) ??
+          application.check(payload, state, context.version, context.rules)
+        );
       }),
     execute: (payload, state, context) => under(context.rules).execute(payload, state, context),
     ...(first.prepare && {

@@ -18,8 +18,6 @@ export default application("accounts", {
   issuers: collection(z.object({ issued: z.int() })),
   sent: event<{ from: string; to: string; amount: number }>(),
 })
-  .strict()
-  .idempotencyKeys()
   .genesis(z.object({ issuer: key }), ({ issuer }, { issuers }) => {
     issuers.set(issuer, { issued: 0 });
   })

@@ -10,8 +10,6 @@ export default application("tickets", {
   tickets: collection(ticketSchema),
   opened: event<{ id: string }>(),
 })
-  .strict()
-  .idempotencyKeys()
   .operation("open", z.object({ id: z.string(), title: z.string() }), ({ id, title }, state, { author }) => {
     if (state.tickets.has(id)) fail("TICKET_EXISTS", `ticket ${id} exists`);
     state.tickets.set(id, { title, owner: author });

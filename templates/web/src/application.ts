@@ -12,8 +12,6 @@ export default application("board", {
   notices: collection(noticeSchema, { keySchema: z.int() }).index("until", ({ until }) => until),
   counters: collection(z.int()),
 })
-  .strict()
-  .idempotencyKeys()
   .use(accounts({ roles: ["member"], inbox: true }))
   .operation("post", newNotice, allow(["member", "admin"]), ({ text, minutes }, state, { caller, time }) => {
     const id = (state.counters.get("notices") ?? 0) + 1;

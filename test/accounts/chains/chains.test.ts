@@ -13,12 +13,13 @@ import { scratchDirectory } from "../../fixtures/resources.ts";
 import { BLOCK, HEAD, newState, packSource } from "../../runtime/isolation/guests.ts";
 import { encodeJson, KEYS, OtherChain, withSourceImports } from "./otherChain.ts";
 
-const SOURCE = `import { accounts } from "cairn-ledger/accounts/v2";
+const SOURCE = `import { anybody } from "cairn-ledger/application";
+import { accounts } from "cairn-ledger/accounts/v2";
 import { acceptEntry, acceptEvents, chainProof, chains } from "cairn-ledger/chains/v1";
 export default application("odd", {}).use(accounts({ inbox: true })).use(chains())
-  .operation("entry", chainProof, (input, state) => acceptEntry(state, input, "nets"))
-  .operation("closed", chainProof, (input, state) => acceptEvents(state, input, "closed"))
-  .operation("paid", chainProof, (input, state) => acceptEvents(state, input, "paid"));`;
+  .operation("entry", chainProof, anybody, (input, state) => acceptEntry(state, input, "nets"))
+  .operation("closed", chainProof, anybody, (input, state) => acceptEvents(state, input, "closed"))
+  .operation("paid", chainProof, anybody, (input, state) => acceptEvents(state, input, "paid"));`;
 const PAIR = ["north", "south"];
 const CLOSED = { ok: true, events: [{ closed: 1 }, { paid: 2 }, { closed: 3 }] };
 const keyOf = (name: string): string => sha256Hex(utf8(name));

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { sha256 } from "../../../src/application/saltedHash.ts";
 import * as v1 from "../../../src/accounts/v1/index.ts";
 import { accounts, type AccountsOptions, allow, approvedBy } from "../../../src/accounts/v2/index.ts";
-import { application, collection } from "../../../src/application/index.ts";
+import { anybody, application, collection } from "../../../src/application/index.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { underRules8 } from "../../application/earlierRules.ts";
 
@@ -17,19 +17,19 @@ const organisations = {
   west: founding("West", "wes", "win"),
 };
 const none = z.object({});
-const transfer = z.object({ to: z.string(), calls: z.string().default("whoAmI"), note: z.string().optional() });
+const transfer = z.looseObject({ to: z.string(), calls: z.string().default("whoAmI"), note: z.string().optional() });
 
 const lots = (options: AccountsOptions<"clerk"> = {}) =>
   application("lots", { owners: collection<string>() })
     .use(accounts({ roles: ["clerk"], ...options }))
     .operation("whoAmI", none, allow(), (_, __, { caller, author }) => [caller.name, author])
-    .operation("unguarded", none, (_, __, { author, call }) => [author, call("whoAmI", {})])
+    .operation("unguarded", none, anybody, (_, __, { author, call }) => [author, call("whoAmI", {})])
     .operation("ofClerk", none, allow("clerk"), () => "ran")
     .operation("ofTwo", none, approvedBy({ role: "admin", count: 2 }), () => "ran")
     .operation("ofSouth", none, approvedBy([{}, { account: "south/sam" }]), () => "ran")
-    .operation("approving", z.object({ request: z.string() }), (input, _, { call }) => call("approve", input))
+    .operation("approving", z.object({ request: z.string() }), anybody, (input, _, { call }) => call("approve", input))
     .operation("ofClerks", none, approvedBy({ role: "clerk", count: 2 }), () => "ran")
-    .operation("wrapper", none, (_, __, { call }) => call("ofTwo", {}))
+    .operation("wrapper", none, anybody, (_, __, { call }) => call("ofTwo", {}))
     .operation(
       "transfer",
       transfer,

@@ -1,6 +1,6 @@
 /** An application for the tests of the option `inbox`. */
 import { accounts, allow, approvedBy, isSealed, requireSealed, type Sealed } from "../../../src/accounts/v2/index.ts";
-import { application, collection, event, fail, onlyScheduled } from "../../../src/application/index.ts";
+import { anybody, application, collection, event, fail, onlyScheduled } from "../../../src/application/index.ts";
 import { z } from "zod";
 
 const id = z.object({ id: z.string() });
@@ -27,7 +27,7 @@ export const defineOffice = (inbox: boolean) =>
         invoices.set(input.id, "accepted");
         invoices.set("last", input.id);
         accepted({ id: input.id });
-        schedule(`due/${input.id}`, time + 1e10, "due", { id: input.id });
+        schedule(`due/${input.id}`, time + 1e10, "due", { id: input.id }, { deadline: false });
         if (input.note === "fail" || input.note === "throw") cancel("due/1");
         if (input.note === "fail") fail("NO_BUDGET", "the budget is used up");
         if (input.note === "throw") throw new RangeError("a mistake");
@@ -46,7 +46,7 @@ export const defineOffice = (inbox: boolean) =>
       }),
       (input, { invoices }) => invoices.set(input.id, "voted"),
     )
-    .operation("issue", lines, (input) => requireSealed(input.lines, TERMS))
+    .operation("issue", lines, anybody, (input) => requireSealed(input.lines, TERMS))
     .operation(
       "offer",
       lines,

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { countRequestsByUpgradeOutcome } from "../../../src/accounts/v2/upgradeForecast.ts";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
-import { application, collection } from "../../../src/application/index.ts";
+import { anybody, application, collection } from "../../../src/application/index.ts";
 import { requestStepsOf } from "../../../src/application/approvalRequestSteps.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 
@@ -17,7 +17,7 @@ const first = application("orders", { prices: collection<number, number>() })
   .use(accounts({ organisations }))
   .operation("buy", order, approvedBy([{}, { organisation: "south", count: 2 }]), () => "bought")
   .operation("pay", order, approvedBy({ count: 2 }), () => "paid")
-  .operation("fill", z.int(), (count, { prices }) => {
+  .operation("fill", z.int(), anybody, (count, { prices }) => {
     for (let key = 0; key < count; key++) prices.set(key, 1);
   });
 const keeping = (operations?: string[]) => first.nextVersion().use(keepRequests(operations));

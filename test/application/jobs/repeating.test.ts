@@ -41,8 +41,7 @@ for (const trusted of [false, true])
     ])(
       "The function of %s, which adds to a time, keeps its day and hour since 1970 within the steps of a call",
       (name, at) => {
-        collectWarnings();
-        const { chain } = open(name, Date.UTC(1970, 0, 21, 6) - T);
+        const { chain } = open(name, Date.UTC(1970, 4, 21, 6) - T);
         chain.time += 1_000;
         expect([chain.failed, chain.scheduled]).toMatchObject([[], [{ at }]]);
       },
@@ -72,15 +71,15 @@ for (const trusted of [false, true])
       expect(chain.scheduled).toMatchObject([{ key: "a", at: T + 9_000 }]);
     });
 
-    it.each([
-      [T / 1000, 1],
-      [60_000, 1],
-      [0, 0],
-      [T - 60_000, 0],
-    ])("The time %i gets %i warnings that it looks like seconds", (at, count) => {
-      const listWarnings = collectWarnings();
-      open("tick", at - T).chain.time += 5_000;
-      expect(listWarnings()).toEqual(Array(count).fill(expect.stringMatching(/"a" runs at once.*not in seconds/)));
+    it.each([T / 1000, 60_000])("The time %i is refused, because it looks like seconds", (at) => {
+      const message = `the scheduled call "a": time ${at} is in 1970. Give it in milliseconds since the epoch, not in seconds`;
+      expect(() => open("tick", at - T)).toThrow(expect.objectContaining({ code: "INVALID_SCHEDULE", message }));
+    });
+
+    it.each([0, T - 60_000])("The time %i, which has passed, means at once", (at) => {
+      const { chain, listRuns } = open("tick", at - T);
+      chain.time += 1;
+      expect(listRuns()?.[0]).toBe(at - T);
     });
 
     it("Nobody can submit a run", () => {

@@ -80,8 +80,7 @@ test("The clock of cairn dev runs each call at its time, and outlasts a changed 
   expect(Math.round(aheadMs / DAY_MS)).toBe(47);
   expect((await new CairnClient(url).for("fees").submit.list({})).result).toEqual([15, 30, 45]);
 
-  await new CairnClient(url).for("fees").submit.early({});
-  await dev.awaitOutput('warning: the scheduled call "early" runs at once: time 1800000000 is in 1970');
+  await expect(new CairnClient(url).for("fees").submit.early({})).rejects.toThrow("time 1800000000 is in 1970");
 });
 
 test("SIGTERM ends cairn dev while the application never returns", async () => {
@@ -92,19 +91,38 @@ test("SIGTERM ends cairn dev while the application never returns", async () => {
   expect(await dev.end()).toBe(0);
 });
 
-test("cairn dev reports the initial, written and replayed entries that do not fit their schema", async () => {
+test("cairn dev reports an initial entry that does not fit its schema, and fails such a write", async () => {
   const [dir, port] = [scratchDirectory(), await reservePorts()];
-  const makeSizes = (least: number): string => `
+  const source = `
 import { application, collection } from "cairn-ledger/application";
 import { z } from "zod";
-export default application("sizes", { sizes: collection(z.int().min(${least})) })
+export default application("sizes", { sizes: collection(z.int().min(2)) })
   .genesis(z.any(), (_, { sizes }) => sizes.set("initial", 1))
   .operation("put", z.int(), (size, { sizes }) => sizes.set("written", size));`;
-  const module = writeProject(dir, makeSizes(2));
+  writeProject(dir, source);
   const dev = startDev(dir, "--base-port", `${port}`);
   expect(await dev.awaitOutput("ready http")).toContain('entry "initial" of sizes does not fit its schema');
-  await new CairnClient(`http://127.0.0.1:${port + 1}`).for("sizes").submit.put(0);
-  await dev.awaitOutput('entry "written" of sizes does not fit its schema');
-  writeFileSync(module, makeSizes(1));
-  expect(await dev.awaitOutput("ready http")).toContain('warning: entry "written" of sizes does not fit its schema');
+  const put = new CairnClient(`http://127.0.0.1:${port + 1}`).for("sizes").submit.put(0);
+  await expect(put).rejects.toThrow('entry "written" of sizes does not fit its schema');
 });
+
+test.each([[[]], [["--trusted"]]])(
+  "cairn dev %j names the operations without a guard, and starts once they have one",
+  async (flags) => {
+    const [dir, port] = [scratchDirectory(), await reservePorts()];
+    const makeDesk = (guard: string): string => `
+import { accounts } from "cairn-ledger/accounts/v2";
+import { anybody, application } from "cairn-ledger/application";
+import { z } from "zod";
+const north = { title: "North", admins: { ann: "a".repeat(64), bob: "b".repeat(64) } };
+export default application("desk", {})
+  .use(accounts({ organisations: { north } }))
+  .operation("ring", z.object({}), ${guard} () => 1);`;
+    const module = writeProject(dir, makeDesk(""));
+    const dev = startDev(dir, "--base-port", `${port}`, ...flags);
+    expect(await dev.awaitOutput("waiting until you change")).toContain("even without a signature: ring.");
+    writeFileSync(module, makeDesk("anybody,"));
+    await dev.awaitOutput("ready http");
+    expect((await new CairnClient(`http://127.0.0.1:${port + 1}`).for("desk").submit.ring({})).result).toBe(1);
+  },
+);

@@ -26,12 +26,12 @@ type Lots = {
 
 const sourceOf = (version: number, admins: object, policy: string): string => `
 import { accounts, approvedBy } from "cairn-ledger/accounts/v${version}";
-import { application, fail } from "cairn-ledger/application";
+import { anybody, application, fail } from "cairn-ledger/application";
 import { z } from "zod";
 export default application("lots", {})
   .use(accounts({ organisations: { north: { title: "North", admins: ${JSON.stringify(admins)} } } }))
   .operation("sell", z.object({ lot: z.string() }), approvedBy(${policy}), () => "sold")
-  .operation("note", z.object({ request: z.string() }), (input) => input)
+  .operation("note", z.object({ request: z.string() }), anybody, (input) => input)
   .query("owner", z.object({}), () => fail("NO_LOT_7", "there is no such lot"));
 `;
 

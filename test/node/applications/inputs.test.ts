@@ -18,8 +18,8 @@ const notes = () =>
     .operation("closed", z.object({}), () => undefined)
     .query("times", z.object({}), (_, __, { time, now }) => ({ time, now }));
 const root = scratchDirectory();
-const lax = await startSoleNode(join(root, "lax"), notes());
-const strict = await startSoleNode(join(root, "strict"), notes().strict());
+const lax = await startSoleNode(join(root, "lax"), notes(), undefined, 8);
+const strict = await startSoleNode(join(root, "strict"), notes());
 afterAll(() => Promise.all([lax.stop(), strict.stop()]));
 
 const DIRTY = { add: { id: "a", born: "SECRET" } };
@@ -43,7 +43,7 @@ async function byEachWay(node: SoleNode, operation: object): Promise<string[]> {
   ];
 }
 
-it("A strict application refuses an unknown field and a transaction that it does not admit, by each way", async () => {
+it("An application refuses an unknown field and a transaction that it does not admit, by each way", async () => {
   await post(strict, "", "application/json", '{"add":{"id":"first"}}');
   const { head } = await strict.client.status();
   for (const answer of await byEachWay(strict, DIRTY)) expect(answer).toMatch(/UNKNOWN_FIELD.*born/);
@@ -53,7 +53,12 @@ it("A strict application refuses an unknown field and a transaction that it does
   expect((await strict.client.status()).head).toEqual(head);
 });
 
-it("Another application has the field left out of JSON, and warns of it in every answer", async () => {
+it("A query with an unknown field is refused", async () => {
+  const asked = strict.client.for("notes").query.times({ zone: "UTC" });
+  await expect(asked).rejects.toMatchObject({ details: { httpStatus: 400, nodeCode: "UNKNOWN_FIELD" } });
+});
+
+it("Under rules 8, an application has the field left out of JSON, and warns of it in every answer", async () => {
   const kept: boolean[] = [];
   const repeatable = JSON.stringify({ ...DIRTY, nonce: "0".repeat(32), expiresAt: Date.now() + 50_000 });
   for (const answer of [...(await byEachWay(lax, DIRTY)), await post(lax, "", "application/json", repeatable)]) {

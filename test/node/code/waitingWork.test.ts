@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { z } from "zod";
 import * as v1 from "../../../src/accounts/v1/index.ts";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
-import { application, collection, onlyScheduled, repeating } from "../../../src/application/index.ts";
+import { anybody, application, collection, onlyScheduled, repeating } from "../../../src/application/index.ts";
 import { INPUT_QUERY, library } from "../../../src/application/storedInputs.ts";
 import { describeUpgradeTrials } from "../../../src/cli/producers/formatUpgradeTrials.ts";
 import { updateRequests } from "../../../src/client/submit/requestUpdates.ts";
@@ -32,12 +32,12 @@ function defineDesk(given: z.ZodType, inbox = true, guard: object = approvedBy({
       over: (_, { once }) => once,
       each: (_, { paid }, { input }) => paid.set("job", toNet(input)),
     })
-    .operation("plan", z.any(), (input: never, { paid }, { schedule, time }) => {
+    .operation("plan", z.any(), anybody, (input: never, { paid }, { schedule, time }) => {
       schedule("later", time + 2 * HOUR, "later", input);
       schedule("hourly", time + HOUR, "hourly", input);
       paid.delete("repeated");
     })
-    .operation("start", z.any(), (input: never, { bill, paid }) => {
+    .operation("start", z.any(), anybody, (input: never, { bill, paid }) => {
       paid.delete("repeated");
       bill.start("bill", input);
     });
@@ -440,7 +440,7 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
 
     test.each([
       ["is removed", () => bare()],
-      ["loses its guard", () => bare().operation("settle", FIRST, pay)],
+      ["loses its guard", () => bare().operation("settle", FIRST, anybody, pay)],
       ["only needs a role", () => defineDesk(FIRST, inbox, allow("admin" as never))],
     ])("whose operation %s is void, and the trial says so", (_, define) => {
       const { first, chain, request } = begin(FIRST, INPUT, inbox);

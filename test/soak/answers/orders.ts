@@ -30,7 +30,7 @@ function buildSource({ variant, version }: Code): string {
   const { hasKeys, fields } = VARIANTS[variant];
   return `
 import { accounts, approvedBy } from "cairn-ledger/accounts/v2";
-import { application, collection, fail } from "cairn-ledger/application";
+import { anybody, application, collection, fail } from "cairn-ledger/application";
 import { z } from "zod";
 
 const input = z.object({ order: z.string(), size: z.int(), amount: z.int(), ${fields} });
@@ -51,10 +51,10 @@ const define = () =>
     .admit((names, { totals }) => {
       if (names.includes("rush") && (totals.get("") ?? 0) % 16 >= 8) fail("CLOSED", "rush orders are closed");
     })
-    .operation("place", input, execute)
-    .operation("rush", input, execute)
+    .operation("place", input, anybody, execute)
+    .operation("rush", input, anybody, execute)
     .operation("grant", input, approvedBy({ role: "admin", count: 2 }), execute)
-    .operation("fill", z.object({ count: z.int() }), ({ count }, { stock }) => {
+    .operation("fill", z.object({ count: z.int() }), anybody, ({ count }, { stock }) => {
       for (let i = 0; i < count; i++) stock.set(i, { i });
     })
     .query("has", z.object({ order: z.string() }), ({ order }, { totals }) => totals.has(order))
