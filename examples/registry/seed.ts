@@ -8,8 +8,8 @@ export default (async ({ as, keyOf }) => {
   for (const organisation of ["north", "south", "west"]) {
     const issuer = `${organisation}-office`;
     const [ann, bob] = [as(`${organisation}-ann`), as(`${organisation}-bob`)];
-    const { result } = await ann.addAccount({ name: "office", roles: ["issuer"], key: keyOf(issuer) });
-    await bob.approve({ request: result.request });
+    await ann.addAccount({ name: "office", roles: ["issuer"], key: keyOf(issuer) });
+    await bob.confirmRoles({ account: `${organisation}/office`, roles: ["issuer"] });
     await as(issuer).issue({
       serial: "1",
       title: "Diploma in welding",

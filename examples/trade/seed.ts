@@ -13,8 +13,8 @@ export default (async ({ as, keyOf }) => {
     await ann.addAccount({ name: "trader", roles: ["trader"], key: keyOf(`${organisation}-trader`) });
   }
   const [ann, bob] = [as("bank-ann"), as("bank-bob")];
-  for (const account of ["bank/ann", "bank/bob"])
-    await bob.approve({ request: (await ann.setRoles({ account, roles: ["admin", "treasurer"] })).result.request });
+  await ann.setRoles({ account: "bank/ann", roles: ["admin", "treasurer"] });
+  await bob.setRoles({ account: "bank/bob", roles: ["admin", "treasurer"] });
   for (const to of ["buyer", "rival"])
     await bob.approve({ request: (await ann.mint({ to, amount: "1000000" })).result.request });
 }) satisfies Seed<typeof trade>;

@@ -71,10 +71,8 @@ async function setUpCompany(project: string, { name, url }: { name: string; url:
   const [clerk, approver] = ["ann", "bob"].map((person) =>
     client.for("invoices", { signer: readKey(join(project, `${name}-${person}.key`)) }),
   );
-  for (const [person, role] of Object.entries({ ann: "clerk", bob: "approver" })) {
-    const { result } = await clerk.submit.setRoles({ account: `${name}/${person}`, roles: ["admin", role] });
-    await approver.submit.approve({ request: result.request });
-  }
+  await clerk.submit.setRoles({ account: `${name}/ann`, roles: ["admin", "clerk"] });
+  await approver.submit.setRoles({ account: `${name}/bob`, roles: ["admin", "approver"] });
   return { name, client, clerk, approver };
 }
 

@@ -37,16 +37,7 @@ export default application("claims", {
   debts: collection(z.object({ cents: z.int(), salt: z.string() }), { key: "organisation" }),
   statements: collection(statementSchema, { key: "month" }),
 })
-  .use(
-    accounts({
-      roles: ["clerk", "approver"],
-      // Both roles are protected, or an administrator with one of them could give the other to a second key.
-      protectedRoles: ["clerk", "approver"],
-      inbox: true,
-      logins: true,
-      loginRoles: ["clerk"],
-    }),
-  )
+  .use(accounts({ roles: ["clerk", "approver"], inbox: true, logins: true, loginRoles: ["clerk"] }))
   .use(documents())
 
   .operation("file", newClaim, allow("clerk"), ({ number, cents, salt, evidence }, state, { caller }) => {

@@ -22,10 +22,8 @@ function startPair(common: ReturnType<typeof startCommon>, debtor: string, credi
   const { request } = common.as(`${debtor}-ann`).registerChain({ chain, genesis: pair.genesis, members }).result;
   for (const admin of [`${debtor}-bob`, `${creditor}-ann`, `${creditor}-bob`]) common.as(admin).approve({ request });
   for (const name of members) {
-    for (const admin of [pair.as(`${name}-ann`), pair.as(`${name}-bob`)]) {
-      admin.setRoles({ account: `${name}/ann`, roles: ["admin", "clerk"] });
-      admin.setRoles({ account: `${name}/bob`, roles: ["admin", "approver"] });
-    }
+    pair.as(`${name}-ann`).setRoles({ account: `${name}/ann`, roles: ["admin", "clerk"] });
+    pair.as(`${name}-bob`).setRoles({ account: `${name}/bob`, roles: ["admin", "approver"] });
   }
   const id = pair.as(`${creditor}-ann`).file({ number: "1", cents, salt: crypto.randomUUID() }).result;
   pair.as(`${debtor}-bob`).approve({ request: pair.as(`${debtor}-ann`).accept({ id }).result.request });

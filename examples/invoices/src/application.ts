@@ -56,7 +56,7 @@ export default application("invoices", {
   accepted: event<{ id: string; issuer: string; debtor: string; cents: number }>(),
   netted: event<{ month: string }>(),
 })
-  .use(accounts({ roles: ["erp", "clerk", "approver"], protectedRoles: ["clerk", "approver"], inbox: true }))
+  .use(accounts({ roles: ["erp", "clerk", "approver"], inbox: true }))
   .use(documents())
   // The initial state can bring accepted invoices from an earlier system.
   .genesis(z.object({ invoices: z.array(oldInvoice).default([]) }), (input, { invoices }) => {

@@ -12,10 +12,8 @@ function startChain(time: string) {
   const chain = testChain(invoices, { initialState: { organisations } });
   chain.time = Date.parse(time);
   for (const name of NAMES)
-    for (const account of [`${name}/ann`, `${name}/bob`]) {
-      const { request } = chain.as(`${name}-ann`).setRoles({ account, roles: ["admin", "clerk", "approver"] }).result;
-      chain.as(`${name}-bob`).approve({ request });
-    }
+    for (const person of ["ann", "bob"])
+      chain.as(`${name}-${person}`).setRoles({ account: `${name}/${person}`, roles: ["admin", "clerk", "approver"] });
   const issue = (by: string, number: string, debtor: string, cents: number) => {
     const pdf = testDocument({ by, about: `${by}/${number}`, to: [debtor] });
     return { id: chain.as(`${by}-ann`).issue({ number, debtor, cents, pdf }).result };

@@ -40,7 +40,7 @@ const newCertificate = z.object({
 });
 
 export default application("registry", parts)
-  .use(accounts({ roles: ["issuer"], protectedRoles: ["issuer"], outsideWitness: true }))
+  .use(accounts({ roles: ["issuer"], outsideWitness: true }))
   .failures("EXISTS", "NO_CERTIFICATE", "PAST", "REVOKED")
   .operation("issue", newCertificate, allow("issuer"), ({ serial, ...fields }, state, { caller, time }) => {
     const { organisation, name: issuer } = caller;

@@ -17,7 +17,8 @@ const office = { name: "office", roles: ["issuer" as const], key: keyOf("north-o
 
 function begin() {
   const chain = testChain(registry, { initialState });
-  chain.as("north-bob").approve({ request: chain.as("north-ann").addAccount(office).result.request });
+  chain.as("north-ann").addAccount(office);
+  chain.as("north-bob").confirmRoles({ account: "north/office", roles: office.roles });
   const issue = (author: string, serial: string, more = {}) =>
     chain.as(author).issue({ ...diploma, serial, expiresAt: chain.time + 30 * DAY, ...more });
   issue("north-office", "1");
@@ -44,8 +45,7 @@ test("a holder's name is refused, and its salted hash can be checked", () => {
 test("administrators remove the issuers of their own organisation only", () => {
   const { chain, issue } = begin();
   assert.throws(() => chain.as("south-ann").removeAccount({ account: "north/office" }), { code: "OTHER_ORGANISATION" });
-  const { request } = chain.as("north-bob").removeAccount({ account: "north/office" }).result;
-  chain.as("north-ann").approve({ request });
+  chain.as("north-bob").removeAccount({ account: "north/office" });
   assert.throws(() => issue("north-office", "2"), { code: "NO_ACCOUNT" });
 });
 

@@ -46,7 +46,7 @@ const parts = {
 type State = StateOf<typeof parts>;
 
 export default application("trade", parts)
-  .use(accounts({ roles: ["trader", "treasurer"], protectedRoles: ["treasurer"] }))
+  .use(accounts({ roles: ["trader", "treasurer"] }))
   .failures("EXISTS", "NO_LOT", "NO_BID", "TOO_LITTLE", "WRONG_PHASE")
 
   // The token.

@@ -20,7 +20,8 @@ function begin() {
   const byBank = ({ result }: { result: { request: string } }) =>
     chain.as("bank-bob").approve({ request: result.request });
   const bank = chain.as("bank-ann");
-  for (const account of ["bank/ann", "bank/bob"]) byBank(bank.setRoles({ account, roles: ["admin", "treasurer"] }));
+  for (const name of ["ann", "bob"])
+    chain.as(`bank-${name}`).setRoles({ account: `bank/${name}`, roles: ["admin", "treasurer"] });
   for (const to of ["buyer", "rival"]) byBank(bank.mint({ to, amount: "1000" }));
   chain.as("seller").register({ name: "wheat", title: "20 t of wheat" });
   const standing = () => ({
@@ -42,8 +43,7 @@ test("the token is exact, and only two treasurers of the bank make it", () => {
   byBank(bank.mint({ to: "buyer", amount: "9007199254740993000" }));
   chain.as("buyer").pay({ to: "seller", amount: "1" });
   assert.equal(chain.query.balance({ holder: "buyer" }), "9007199254740993999");
-  const { request } = chain.as("rival-ann").setRoles({ account: "rival/ann", roles: ["admin", "treasurer"] }).result;
-  chain.as("rival-bob").approve({ request });
+  chain.as("rival-ann").setRoles({ account: "rival/ann", roles: ["admin", "treasurer"] });
   assert.throws(() => chain.as("rival-ann").mint({ to: "rival", amount: "1" }), { code: "OTHER_ORGANISATION" });
 });
 
@@ -116,10 +116,9 @@ test("no money is made or lost, whatever crashes", async () => {
       const [[, , request] = []] = operationRequests.by("party").keys({ prefix: ["bank"], limit: 1 });
       if (request) return { author: authors[7], approve: { request } };
       for (const account of [...traders.map((name) => `${name}/ann`), "bank/ann", "bank/bob"]) {
-        const { organisation, roles } = namedAccounts.get(account)!;
+        const { organisation, roles, keys: own } = namedAccounts.get(account)!;
         const role = organisation === "bank" ? "treasurer" : "trader";
-        if (!roles.includes(role))
-          return { author: annOf(organisation), setRoles: { account, roles: ["admin", role] } };
+        if (!roles.includes(role)) return { author: own[0], setRoles: { account, roles: ["admin", role] } };
       }
       const poor = traders.find((name) => !balances.has(name));
       if (poor) return { author: annOf("bank"), mint: { to: poor, amount: "1000" } };

@@ -4,6 +4,7 @@
  *
  * Earlier code and earlier rules record no such grant. So their accounts count as before, and the checks read nothing.
  */
+import { CONFIRMATION_RULES } from "../../../chain/versions.ts";
 import { type CallContext, fail, type Guard } from "../../application/index.ts";
 import { markAsPlain } from "../../application/guard.ts";
 import { peek } from "../../application/libraryEntries.ts";
@@ -22,9 +23,6 @@ import {
   type State,
   type View,
 } from "./state.ts";
-
-/** First version of the rules in which all nodes record grants, and know `confirmRoles`. */
-const CONFIRMATION_RULES = 9;
 
 type GrantContext = CallContext & { readonly caller: Caller; readonly approvedBy: readonly string[] };
 

@@ -42,7 +42,8 @@ function makeLogin(chain, name: string, roles: string[]) {
 
 function addClerks(chain): void {
   for (const admin of NORTH) chain.as(admin).setLoginService({ key: keyOf("service"), roles: ["clerk"] });
-  runWith(chain, NORTH, "addAccount", { name: "clerk", roles: ["clerk"], key: keyOf("north-clerk") });
+  chain.as("north-ann").addAccount({ name: "clerk", roles: ["clerk"], key: keyOf("north-clerk") });
+  chain.as("north-bob").confirmRoles({ account: "north/clerk", roles: ["clerk"] });
   chain.as("service").registerLogin(makeLogin(chain, "login", ["clerk"]));
 }
 

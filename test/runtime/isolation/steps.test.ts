@@ -53,8 +53,9 @@ type Chain = ReturnType<typeof start>;
 
 function runTrade({ submit, ask }: Chain): void {
   for (const name of ["cat", "dan"]) {
-    const request = submit("ann", { addAccount: { name, roles: ["trader", "treasurer"], key: sha256(name) } });
-    submit("bob", { approve: { request } });
+    const roles = ["trader", "treasurer"];
+    submit("ann", { addAccount: { name, roles, key: sha256(name) } });
+    submit("bob", { confirmRoles: { account: `bank/${name}`, roles } });
   }
   submit("dan", { approve: { request: submit("cat", { mint: { to: "bank", amount: "100000" } }) } });
   const pay = { to: "firm", amount: "250" };
@@ -82,8 +83,8 @@ function runSupply({ submit, ask }: Chain): void {
 
 function runRegistry({ submit, ask }: Chain): void {
   const [id, hash, expiresAt] = ["bank/1", sha256("document"), 2 * BLOCK.time];
-  const request = submit("ann", { addAccount: { name: "cat", roles: ["issuer"], key: sha256("cat") } });
-  submit("bob", { approve: { request } });
+  submit("ann", { addAccount: { name: "cat", roles: ["issuer"], key: sha256("cat") } });
+  submit("bob", { confirmRoles: { account: "bank/cat", roles: ["issuer"] } });
   submit("cat", { issue: { serial: "1", title: "Diploma", documentHash: hash, holderHash: hash, expiresAt } });
   submit("ann", { suspend: { id, suspended: true } });
   submit("ann", { approve: { request: submit("cat", { revoke: { id, reason: "error" } }) } });
