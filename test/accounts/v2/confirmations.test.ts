@@ -177,7 +177,7 @@ test("Accounts and requests from before rules 9 keep their standing, and confirm
   expect(next.as("ann").addAccount({ name: "fay", roles: [], key: keyOf("fay") }).result).toHaveProperty("notice");
 });
 
-test("Whatever calls one administrator makes alone, no request gets two approvals", () => {
+test("Whatever calls one administrator makes alone, no request gets two approvals", { tags: ["slow"] }, async () => {
   // Ann holds the key of `old`, which Bob has confirmed without a role, so every policy names one where it could count.
   const names = ["ann", "old", "a", "b", "c"];
   const name = fc.constantFrom(...names);
@@ -220,7 +220,7 @@ test("Whatever calls one administrator makes alone, no request gets two approval
   };
   const desks = [defineDesk({ inbox: false }), defineDesk()];
   let refusals = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.boolean().chain(draw), ({ hasOld, inbox, calls }) => {
       const { chain, add, confirm } = begin(desks[Number(inbox)]);
       if (hasOld) [add("ann", "old"), confirm("bob", "old")];
