@@ -107,6 +107,8 @@ export interface Guard<P, Input, Added extends object, Result = never> {
   ): unknown;
   /** Name of the extension that created the guard. The application's `guardedBy` finds operations by it. */
   readonly source?: string;
+  /** @internal In `accounts/v1`, the roles with which several accounts of one organisation approve a call. */
+  readonly countedRoles?: readonly string[];
   /** Type for clients; the field does not exist at run time. */
   readonly result?: Result;
 }

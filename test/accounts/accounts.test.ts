@@ -256,3 +256,21 @@ describe("versions", () => {
     expect([bank().codes, bank().failures("OWN").codes?.has("NO_RIGHT")]).toEqual([undefined, true]);
   });
 });
+
+it("An application is refused if one administrator could give the roles that a policy counts", () => {
+  const define = (options: AccountsOptions<"clerk" | "boss">, acrossOrganisations = false) =>
+    application("desk", {})
+      .use(accounts({ roles: ["clerk", "boss"], ...options }))
+      .operation(
+        "pay",
+        z.null(),
+        approvedBy(2, ["admin", "boss"], { proposers: "clerk", acrossOrganisations }),
+        () => 1,
+      );
+  const start = (desk: ReturnType<typeof define>) => () =>
+    testChain(desk, { initialState: { organisations }, trusted: true });
+  expect(start(define({}))).toThrow("all approvals: clerk, boss. List them in the option protectedRoles");
+  expect(start(define({ protectedRoles: ["boss"] }))).toThrow("all approvals: clerk. ");
+  expect(start(define({ protectedRoles: ["clerk", "boss"] }))).not.toThrow();
+  expect(start(define({}, true))).not.toThrow();
+});

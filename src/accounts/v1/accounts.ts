@@ -122,6 +122,7 @@ export function accounts<const Role extends string = never>(
   requireCount("accounts: adminApprovals", adminApprovals, APPROVALS_MAX);
   const roles = someOf([...new Set<string>([ADMIN, ...(options.roles ?? [])])]);
   const protectedRoles = [ADMIN, ...(options.protectedRoles ?? [])];
+  const needsProtection = (role: string): boolean => adminApprovals > 1 && !protectedRoles.includes(role);
 
   const byAdmins = <Input>(rule: Partial<ApprovalRule<Input>>) =>
     guardOf<Input>({
@@ -140,7 +141,7 @@ export function accounts<const Role extends string = never>(
     protectedRoles.some((role) => before.includes(role) !== after.includes(role)) ? adminApprovals : 1;
 
   const extend = (application: DefinedApplication<{}, {}, {}>): unknown =>
-    Object.assign(application, { signerAccounts: SIGNER_ACCOUNTS })
+    Object.assign(application, { signerAccounts: { ...SIGNER_ACCOUNTS, needsProtection } })
       .parts(PARTS)
       .failures(...FAILURES)
       .setUp((state, initialState) => setUp(state, options.organisations ?? foundersIn(initialState), adminApprovals))

@@ -60,13 +60,15 @@ export function approvedBy<P, Input>(
   const { proposers = roles, organisation, acrossOrganisations = false, withinMs = WEEK_MS } = options;
   requireCount("approvedBy: the number of approvals", count, APPROVALS_MAX);
   requireCount("approvedBy: withinMs", withinMs, Number.MAX_SAFE_INTEGER);
-  return guardOf<Input>({
+  const guard = guardOf<Input>({
     proposer: { roles: listOf(proposers), organisation },
     roles: listOf(roles),
     needed: () => count,
     circle: () => (acrossOrganisations ? "across" : "own"),
     withinMs,
-  }) as never;
+  });
+  const countedRoles = count > 1 && !acrossOrganisations ? [...listOf(proposers), ...listOf(roles)] : [];
+  return { ...guard, countedRoles } as never;
 }
 
 export function requireCount(what: string, count: number, most: number): void {

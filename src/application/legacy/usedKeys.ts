@@ -37,6 +37,8 @@ export interface SignerAccounts<State = never> {
   findName(state: State, author: string): string | undefined;
   /** Whether the public key still signs for its account. */
   isInForce(state: State, author: string, now: { readonly time: number }): boolean;
+  /** In `accounts/v1`, whether a policy that counts this role would let one administrator approve twice. */
+  readonly needsProtection?: (role: string) => boolean;
 }
 
 /** The application's accounts, if it has any, and the state as they read it. */

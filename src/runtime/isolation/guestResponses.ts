@@ -28,6 +28,7 @@ const RESPONSE_SCHEMAS = {
     version: z.int(),
     screens: z.boolean(),
     migratesInBackground: z.boolean().optional(),
+    unprotectedRoles: z.array(textSchema).max(NAMES_MAX).optional(),
     unguardedOperations: z.array(nameSchema).max(NAMES_MAX).optional(),
   }),
   checked: z.union([z.object({ ok: z.literal(true), value: textSchema.optional() }), refusalSchema]),

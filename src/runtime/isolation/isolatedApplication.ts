@@ -211,6 +211,7 @@ class IsolatedApplication implements IsolatedCallHandle {
       [ISOLATE]: this,
       usedSteps: () => this.#usedSteps,
       unguardedOperations: outline.unguardedOperations,
+      unprotectedRoles: outline.unprotectedRoles,
       initialize: (initialState, state, inForce, rules) => {
         // Earlier files take no rules here, and a further fact would cost them steps.
         const given = this.#hasFormat4 ? [inForce, rules] : [inForce];

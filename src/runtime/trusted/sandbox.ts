@@ -46,6 +46,7 @@ export function withStepLimit(application: Application, edition: Edition = "pres
     version: application.version,
     findRulesConflict: (versions) => findRulesConflict(application, versions),
     unguardedOperations: application.unguardedOperations,
+    unprotectedRoles: application.unprotectedRoles,
     initialize: (...given) => unlimited(() => application.initialize(...given)),
     check: (payload, state, version, rules, time = 0) =>
       withClock(
