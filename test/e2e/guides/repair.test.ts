@@ -79,21 +79,23 @@ step("The trial runs on a backup, a snapshot and a directory, and fails with its
 });
 
 step(
-  "An entry is repaired, an earlier failure is explained, and the chain goes back to a file without a newer field",
+  "An entry is repaired, an earlier failure is explained, and the chain goes back unless that loses a field",
   async () => {
     const original = read("src/application.ts");
-    edit("  .query(", `${guide.text("Repair one entry", "text").replace("...ticket,", '$& note: "repaired",')}$&`);
-    edit("owner: z.string(),", "$& note: z.string().optional(),");
+    const repair = guide.text("Repair one entry", "text");
+    edit("  .query(", `${repair}$&`);
     edit("tickets.get(id)!.title", "tickets.get(id)?.title");
     await guide.follow("Repair one entry");
     await guide.follow("Explain a failed transaction");
+    await guide.follow("Go back");
+    expect(await list()).toMatchObject([["a", { title: "The roof leaks" }]]);
+
+    write("src/application.ts", original.replace("owner: z.string(),", "$& note: z.string().optional(),"));
+    edit("  .query(", `${repair.replace("It leaks", "The roof leaks").replace("...ticket,", '$& note: "repaired",')}$&`);
+    await deploy();
+    await terminal.type("cairn call repair '{}' --key me");
     const goBack = guide.text("Go back", "sh").trim();
     expect(await terminal.type(`${goBack} 2>&1; test $? = 1`)).toContain("would lose the field");
-    await terminal.type(`${goBack} --force`);
-    expect(await list()).toMatchObject([["a", { title: "The roof leaks", note: "repaired" }]]);
-    write("src/application.ts", original.replace("owner: z.string(),", "$& note: z.string().optional(),"));
-    await terminal.type("cairn pack");
-    await guide.follow("Go back");
   },
 );
 
