@@ -18,7 +18,7 @@ export function listRemovedCollections(parts: Parts): string[] {
 export function listDeclaredLosses(loses: object): { readonly kind: string; readonly name: string }[] {
   return Object.entries(loses).flatMap(([kind, names]: [string, unknown]) => {
     if (!Array.isArray(names) || names.some((name) => typeof name !== "string"))
-      throw new TypeError('upgradeFrom, loses: it has lists of names, as in { fields: ["payees.iban"] }');
+      throw new TypeError('the option loses has lists of names, as in { fields: ["payees.iban"] }');
     return names.map((name: string) => ({ kind, name }));
   });
 }

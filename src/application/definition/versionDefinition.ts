@@ -73,7 +73,7 @@ export class VersionDefinition {
   converters: Converters | undefined;
   /** The names in the second argument of `upgradeFrom`; undefined if that has not made this version. */
   declaredChanges: readonly string[] | undefined;
-  /** The option `loses` of `upgradeFrom`. */
+  /** The names in the option `loses` of the upgrade to this version. */
   declaredLosses: readonly { readonly kind: string; readonly name: string }[] = [];
   forms: FormChangesByCollection | undefined;
   cachedMigrator: Migrator | undefined;

@@ -112,3 +112,31 @@ test(
     expect(api.describe()?.valueSchemas).toHaveProperty("notes");
   },
 );
+
+test("The commands refuse a loss in isolated code until its source declares it", { timeout: 300_000 }, async () => {
+  const define = (payee: string) =>
+    `application("desk", { payees: collection(z.object({ ${payee} })) })
+      .operation("fill", z.object({}), (_, { payees }) => payees.set("a", { euros: 7, iban: "DE02" } as never))`;
+  const packDesk = async (name: string, source: string) => {
+    writeFileSync(join(root, `${name}.ts`), `${HEAD}\n${source};`);
+    expect(await cairn(`pack ${name}.ts --out ${name}.cairn`)).toMatch(/status 0$/);
+  };
+  await packDesk("desk", `export default ${define("euros: z.int(), iban: z.string()")}`);
+  await cairn(`testnet desk --producers 1 --base-port ${await reservePorts()} --application desk.cairn`);
+  const { client, url } = await start(join(root, "desk/node0"));
+  await client.for("desk").outcome({ fill: {} });
+  const tryAndPropose = async (name: string, options: string): Promise<string[]> => {
+    const changes = "{ payees: ({ euros }) => ({ cents: 100 * euros }) }";
+    const next = `${define("cents: z.int()")}.upgradeFrom(first, ${changes}, ${options})`;
+    await packDesk(name, `import first from "./desk.ts";\nexport default ${next}`);
+    return [
+      await cairn(`code try ${name}.cairn --from desk/node0 --strict`),
+      await cairn(`producers propose desk/node0 --url ${url} --application ${name}.cairn --strict`),
+    ];
+  };
+  const declaration = '{ loses: { fields: ["payees.iban"] } }';
+  for (const refusal of await tryAndPropose("forgetful", "{}"))
+    expect([refusal.includes(declaration), refusal.slice(-8)], refusal).toEqual([true, "status 1"]);
+  for (const report of await tryAndPropose("declared", declaration))
+    expect(report).toMatch(/As its source declares, .* loses:\n {2}the field iban of payees[^]*status 0$/);
+});

@@ -114,6 +114,13 @@ describe("A generator", () => {
   });
 });
 
+test("A version that inherits declares a loss in the same way", () => {
+  const first = defineBooks(2);
+  const tryWith = (options: object) =>
+    tryCode(first, first.nextVersion({}, { totals: () => ({ euros: 0 }) }, options), foundState(first));
+  expectLosses(tryWith, ["fields totals.euros"]);
+});
+
 test("A rename of a versioned collection loses its history", () => {
   const first = application("books", { assets: collection<number>().versioned() }).genesis(z.null(), (_, { assets }) =>
     assets.set("lamp", 1),
