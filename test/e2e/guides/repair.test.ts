@@ -94,7 +94,7 @@ step(
     edit("  .query(", `${repair.replace("It leaks", "The roof leaks").replace("...ticket,", '$& note: "repaired",')}$&`);
     await deploy();
     await terminal.type("cairn call repair '{}' --key me");
-    const goBack = guide.text("Go back", "sh").trim();
+    const goBack = "cairn producers propose devnet/node0 --application tickets-1.cairn";
     expect(await terminal.type(`${goBack} 2>&1; test $? = 1`)).toContain("would lose the field");
   },
 );
