@@ -8,7 +8,7 @@ export const library = {
   /** Whether the running call stores and checks fingerprints. */
   protectsWaitingWork: false,
   /** The context of the running transaction or query. */
-  context: undefined as Pick<QueryContext, "time" | "isRecovered"> | undefined,
+  context: undefined as Pick<QueryContext, "time" | "recovery"> | undefined,
   /** Gives the number by which the running file names itself (`runtime/isolation/codeNumber.ts`), if all nodes run that file. */
   readCodeNumber: (): number | undefined => undefined,
 };

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import type { Application } from "../../chain/execution/application.ts";
+import type { Application, RecoveryPoint } from "../../chain/execution/application.ts";
 import { RULES_VERSION } from "../../chain/versions.ts";
 import { State } from "../../chain/state/state.ts";
 import { application, collection, type Collection } from "../../src/application/index.ts";
@@ -68,9 +68,9 @@ function run(next: Application, writes: readonly unknown[] = WRITES, rules = RUL
   const place = { height: UPGRADE_HEIGHT, time: UPGRADE_HEIGHT };
   for (const steps = next.prepare?.(state, next.version, rules, place); steps?.next().done === false;);
   const context = { ...place, now: place.time, version: next.version, rules };
-  const ask = (name: string, input: unknown): unknown => {
+  const ask = (name: string, input: unknown, recovery?: RecoveryPoint): unknown => {
     try {
-      const answer = next.ask?.(name, input, state, context);
+      const answer = next.ask?.(name, input, state, { ...context, recovery });
       return answer?.ok ? answer.value : answer;
     } catch (error) {
       return (error as { code: string }).code;
@@ -150,4 +150,18 @@ test("New names in a key, a new collection and the entries of setUp leave the pa
 test("The trial finds the value of a deleted entry on which a converter fails", () => {
   const next = upgrade(define(), first, { holdings: (units: number) => "x".repeat(units - 10).length });
   expect(run(next).stranded).toEqual([expect.stringMatching(/bob.*the converter of version 2 fails/)]);
+});
+
+test.each([
+  [{ height: 2 }, "AMBIGUOUS_HEIGHT"],
+  [{ applicationHeight: 2 }, 5],
+  [{ time: 1 }, undefined],
+  [{ time: 2 }, 6],
+])("After a recovery that has set the clock back to 2, the moment %o gives %s", (moment, expected) => {
+  const { ask } = run(first, [
+    [ANN, 1],
+    [BOB, 5],
+    [BOB, 6],
+  ]);
+  expect(ask("at", ["holdings", BOB, moment], { height: 3, time: 2 })).toBe(expected);
 });

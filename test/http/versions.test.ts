@@ -157,6 +157,15 @@ describe("After two recoveries", () => {
     expect(await read(query.replace("OWN", node.chainId).replace("EARLIER", EARLIER))).toEqual([expected, expected]);
   });
 
+  test("a time after a reset of the clock finds the versions that the earlier chain has dated later", async () => {
+    const reset = nodeOf(
+      { continues, time: 2_500, application: { name: "assets" } },
+      ...[1, 2, 3, 4].map((height) => [["assets", "a", height]]),
+    );
+    const readAt = async (time: number) => (await get(`/v1/collections/assets?time=${time}`, reset)).entries[0].value;
+    expect([await readAt(2_499), await readAt(2_500)]).toEqual([2, 4]);
+  });
+
   test("a version names its block as that block's chain counts", async () => {
     const { versions } = await get('/v1/collections/assets/history?key="a"', node);
     expect(versions.map(({ height, block }: Record<string, unknown>) => [height, block])).toEqual([

@@ -12,7 +12,7 @@
  * Versions are read one by one, never as a range, because an array key can be a prefix of another key.
  */
 import { fromUtf8 } from "../../../base/bytes.ts";
-import { type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
+import { type RecoveryPoint, type StateView, TransactionFailed } from "../../../chain/execution/application.ts";
 import { toCollectionPrefix } from "../collection.ts";
 import { toCountKey, toIndexPrefix, readStateNumber } from "../indexes.ts";
 import { encodeKey, type Key } from "../key.ts";
@@ -68,7 +68,15 @@ export interface VersionRange {
 }
 
 /** A range whose `height` is known to be one that operations see. */
-export type StoredRange = Omit<VersionRange, "applicationHeight">;
+export interface StoredRange extends Omit<VersionRange, "applicationHeight"> {
+  /** The blocks up to this height are earlier than `time`, whatever their own times say. */
+  readonly pastHeight?: number | undefined;
+}
+
+/** A recovery can set the clock back, but the older chain has still ended before the present one began. */
+export function findPastHeight(time: number | undefined, recovery: RecoveryPoint | undefined): number | undefined {
+  return time !== undefined && recovery !== undefined && time >= recovery.time ? recovery.height : undefined;
+}
 
 /** The methods that a `versioned()` collection adds for reading past values. */
 export interface History<V, K extends Key> {
@@ -174,18 +182,25 @@ export class EntryVersions<V = unknown> {
    * Lists an entry's versions, newest first.
    * @throws TransactionFailed BEFORE_HISTORY or NO_HISTORY for a moment outside the history
    */
-  *newestFirst({ before = Infinity, height, time, limit = Infinity }: StoredRange): IterableIterator<Version<V>> {
+  *newestFirst({
+    before = Infinity,
+    height,
+    time,
+    pastHeight = -1,
+    limit = Infinity,
+  }: StoredRange): IterableIterator<Version<V>> {
     const last = Math.min(this.count(), Math.ceil(before) - 1);
     const isAll = height === undefined && time === undefined;
-    const first = isAll ? last : this.#findLastVersionUpTo(last, height ?? Infinity, time ?? Infinity);
+    const first = isAll ? last : this.#findLastVersionUpTo(last, height ?? Infinity, time ?? Infinity, pastHeight);
     for (let number = first; number > Math.max(0, first - limit); number--) yield this.get(number);
   }
 
   /** Finds the last version up to a height and a time. Both are monotonic, which allows a binary search. */
-  #findLastVersionUpTo(last: number, height: number, time: number): number {
+  #findLastVersionUpTo(last: number, height: number, time: number, pastHeight: number): number {
     if (typeof height !== "number" || typeof time !== "number" || Number.isNaN(height) || Number.isNaN(time))
       throw new TypeError("a height is a number, and a time is a number of milliseconds");
-    const isLater = (place: HistoryStart): boolean => place.height > height || (place.time ?? -Infinity) > time;
+    const isLater = (place: HistoryStart): boolean =>
+      place.height > height || (place.height > pastHeight && (place.time ?? -Infinity) > time);
     const since = readHistoryStart(this.#state, this.collection);
     if (since === undefined || (since.time !== undefined && isLater(since))) {
       const begins = since === undefined ? "the next version of the application" : `block ${since.height}`;

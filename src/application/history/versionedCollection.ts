@@ -12,6 +12,7 @@ import { toDeferredVersionsKey, findPendingVersion, recordPendingVersion } from 
 import type { HistoryRecorder } from "./historyRecorder.ts";
 import { applyConversion, describeUnconvertedValue, findMomentFault } from "./convertedVersion.ts";
 import {
+  findPastHeight,
   type History,
   type HistoryPrefixes,
   toHistoryPrefixes,
@@ -81,16 +82,15 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
     return library.protectsWaitingWork || this.#recorder === undefined;
   }
 
-  #resolveRange(range: VersionRange): StoredRange {
-    const { height, applicationHeight, time } = range;
+  #resolveRange({ before, limit, height, applicationHeight, time }: VersionRange): StoredRange {
     if (isTimeInSeconds(time, library.context))
       throw new TransactionFailed("INVALID_INPUT", describeTimeInSeconds(this.#name, time));
-    if (applicationHeight !== undefined) {
-      if (height !== undefined) throw new TypeError("give either height or applicationHeight");
-      return { ...range, height: applicationHeight };
-    }
-    if (height === undefined || library.context?.isRecovered !== true) return range;
-    const fault = `this chain was recovered, so the heights of its receipts differ from those that operations see`;
+    if (height !== undefined && applicationHeight !== undefined)
+      throw new TypeError("give either height or applicationHeight");
+    const recovery = (height ?? time) === undefined ? undefined : library.context?.recovery;
+    if (height === undefined || recovery === undefined)
+      return { before, limit, time, height: applicationHeight ?? height, pastHeight: findPastHeight(time, recovery) };
+    const fault = "this chain was recovered, so the heights of its receipts differ from those that operations see";
     const remedy = "Write { applicationHeight } for a height of a context or a version, and otherwise use { time }";
     throw new TransactionFailed("AMBIGUOUS_HEIGHT", `history of ${this.#name}: ${fault}. ${remedy}`);
   }

@@ -3,6 +3,8 @@
  * versions that they write count on from the earlier chain.
  */
 import { describeTimeInSeconds, isTimeInSeconds } from "../../../base/epochTime.ts";
+import { findRecoveryPoint } from "../../../chain/genesis.ts";
+import { findPastHeight, type StoredRange } from "../../application/history/entryVersions.ts";
 import type { HttpContext } from "../context.ts";
 import { createHttpError } from "../errors.ts";
 
@@ -15,11 +17,20 @@ interface MomentParams {
   readonly time?: number | undefined;
 }
 
-/** Checks the moment of a request, and returns its height as operations see it, if it has one. Throws HttpError. */
-export function toApplicationHeight(chain: Chain, collection: string, moment: MomentParams): number | undefined {
-  const { height, chainId, applicationHeight, time } = moment;
+/** Checks the moment of a request, and returns it with a height as operations see it. Throws HttpError. */
+export function resolveMoment(
+  chain: Chain,
+  collection: string,
+  moment: MomentParams,
+): Omit<StoredRange, "before" | "limit"> {
+  const { time } = moment;
   if (isTimeInSeconds(time, chain.genesis))
     throw createHttpError("INVALID_REQUEST", describeTimeInSeconds(collection, time));
+  const pastHeight = findPastHeight(time, findRecoveryPoint(chain.genesis));
+  return { time, pastHeight, height: toApplicationHeight(chain, moment) };
+}
+
+function toApplicationHeight(chain: Chain, { height, chainId, applicationHeight }: MomentParams): number | undefined {
   if (height === undefined) {
     if (chainId !== undefined) throw createHttpError("INVALID_REQUEST", "chainId: give it only with height");
     return applicationHeight;

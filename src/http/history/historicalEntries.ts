@@ -22,7 +22,7 @@ import { parseKeyParam } from "../json/receiptJson.ts";
 import { findKeyWarning } from "../routes/keyWarning.ts";
 import { selectKeyRange } from "../routes/orderedEntries.ts";
 import { getStateHeight, createStateView } from "../routes/stateList.ts";
-import { toApplicationHeight } from "./applicationHeights.ts";
+import { resolveMoment } from "./applicationHeights.ts";
 import { readStoredVersions, readVersions, requireCollectionHistory } from "./entryVersionReader.ts";
 
 type Query = ParsedRequestPart<typeof collectionRoute, "query">;
@@ -48,16 +48,16 @@ export async function listHistoricalEntries(
   query: Query,
 ): Promise<string> {
   const { api } = context;
-  const { at, time, limit } = query;
+  const { at, limit } = query;
   if (query.proof || query.key !== undefined || query.index !== undefined)
     throw createHttpError("INVALID_REQUEST", "height and time cannot be used with index, key or proof");
-  const height = toApplicationHeight(api, name, query);
+  const moment = resolveMoment(api, name, query);
   const state = createStateView(api, at);
   const readForm = (): string => `${api.chainId.slice(0, CHAIN_ID_DIGITS)}.${readStateNumber(state, VERSION_KEY)}`;
   // The cursor pins the height and the application's version, so that all pages show one state, even for a future time.
-  const { form = readForm(), height: fixed = height, after } = parseCursor(query.cursor);
+  const { form = readForm(), height: fixed = moment.height, after } = parseCursor(query.cursor);
   const { newest } = requireCollectionHistory(api, name, fixed, at);
-  const range = { height: fixed ?? newest, time, limit: 1, at };
+  const range = { ...moment, height: fixed ?? newest, limit: 1, at };
   // Throws if the height or time is before the start of the history, even if no key matches.
   readStoredVersions(new EntryVersions(state, name, ""), range);
 

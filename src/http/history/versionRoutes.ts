@@ -22,7 +22,7 @@ import { encodeKeyParam } from "../routes/applicationRoutes.ts";
 import { findKeyWarning } from "../routes/keyWarning.ts";
 import { getStateHeight, createStateView } from "../routes/stateList.ts";
 import { serveRoute } from "../serve.ts";
-import { findBlock, toApplicationHeight } from "./applicationHeights.ts";
+import { findBlock, resolveMoment } from "./applicationHeights.ts";
 import { readVersions, requireCollectionHistory } from "./entryVersionReader.ts";
 
 export function addVersionRoutes(app: FastifyInstance, context: HttpContext): void {
@@ -35,8 +35,8 @@ export function addVersionRoutes(app: FastifyInstance, context: HttpContext): vo
   };
 
   serveRoute(app, entryHistoryRoute, async ({ params: { name }, query }, reply) => {
-    const { key, at, before, time, limit } = query;
-    const range = { before, time, limit, height: toApplicationHeight(api, name, query) };
+    const { key, at, before, limit } = query;
+    const range = { before, limit, ...resolveMoment(api, name, query) };
     const state = createStateView(api, at);
     const { since } = requireCollectionHistory(api, name, range.height, at);
     const height = getStateHeight(api, at);

@@ -3,6 +3,7 @@
  * worker threads.
  */
 import type { Application, StateView } from "../../../chain/execution/application.ts";
+import { findRecoveryPoint } from "../../../chain/genesis.ts";
 import { resolveApplication } from "../../../chain/execution/codeSelection.ts";
 import { STEPS_PER_MS } from "../../../chain/execution/isolationLimits.ts";
 import type { Ledger } from "../../../chain/ledger.ts";
@@ -68,6 +69,7 @@ export class QueryExecutor {
       terms,
       versions: getInitialVersions(genesis),
       applicationHeight,
+      recovery: findRecoveryPoint(genesis),
     };
     this.#host = host;
     this.pins = new StatePins(host.ledger, host.database);
@@ -202,12 +204,12 @@ export class QueryExecutor {
   }
 
   #makeQueryContext({ height, sets, setsAfter, block }: PinnedBlock, state: StateView) {
-    const { versions, applicationHeight } = this.#chain;
+    const { versions, applicationHeight, recovery } = this.#chain;
     const { rules, application: version } = getVersionsInForce(sets, versions, state);
     const { time } = block.header;
     const context = { height: applicationHeight + height, time, now: Math.max(time, this.#host.now()), version, rules };
     return {
-      context: { ...context, isRecovered: applicationHeight > 0 },
+      context: { ...context, recovery },
       nextRules: getProducerSetVersions(setsAfter, versions).rules,
     };
   }

@@ -25,7 +25,7 @@ interface Host {
       | "signature"
       | "isJson"
       | "hasUniqueNames"
-      | "recovered"
+      | "recovery"
       | "dryRun",
     text?: string,
   ) => string;

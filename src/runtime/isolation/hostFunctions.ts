@@ -83,7 +83,8 @@ export interface CallCapabilities {
   readonly piece?: ExecutionContext["piece"];
   readonly savepoint?: ExecutionContext["savepoint"];
   readonly isDryRun?: boolean | undefined;
-  readonly isRecovered?: boolean | undefined;
+  /** Null if the chain continues no other one; absent if the file cannot ask. */
+  readonly recovery?: ExecutionContext["recovery"] | null;
   /** Version of the chain's protocol rules; set in transactions and migrations. */
   readonly rules?: number;
   readonly query?: QueryContext;
@@ -189,7 +190,7 @@ export function createHostFunctions(
           charge(reach.examined.text.length + ELEMENT_STEPS * reach.examined.elements);
           return String(hasUniqueNames(reach.examined.text));
         }
-        if (reach.isRecovered !== undefined && first === "recovered") return String(reach.isRecovered);
+        if (reach.recovery !== undefined && first === "recovery") return JSON.stringify(reach.recovery);
         if (reach.isDryRun && first === "dryRun") return "true";
         return stringifyProducers(need("producers", name));
       case "propose":

@@ -245,7 +245,7 @@ class IsolatedApplication implements IsolatedCallHandle {
             "screen",
             payload,
             [inForce, height, time, author],
-            { read, isRecovered: this.#tellRecovery({}) },
+            { read, recovery: this.#tellRecovery({}) },
             stepsMax,
           ),
       }),
@@ -257,7 +257,7 @@ class IsolatedApplication implements IsolatedCallHandle {
       ask: (query, input, read, context) => {
         const given = JSON.stringify({ query, input });
         const facts = [context.version, context.rules];
-        const reach = { read, query: context, hasPages: this.#hasFormat4, isRecovered: this.#tellRecovery(context) };
+        const reach = { read, query: context, hasPages: this.#hasFormat4, recovery: this.#tellRecovery(context) };
         const answer = parseGuestResponse("answered", this.#callGuest("ask", given, facts, reach));
         return answer.ok ? ok(answer.value) : answer;
       },
@@ -321,8 +321,8 @@ class IsolatedApplication implements IsolatedCallHandle {
   }
 
   /** Files of earlier formats must get the answers that they always got. */
-  #tellRecovery({ isRecovered }: { readonly isRecovered?: boolean | undefined }): boolean | undefined {
-    return this.#hasFormat4 ? isRecovered === true : undefined;
+  #tellRecovery({ recovery }: Pick<CallCapabilities, "recovery">): CallCapabilities["recovery"] {
+    return this.#hasFormat4 ? (recovery ?? null) : undefined;
   }
 
   #executeTransaction(...[payload, state, context]: Parameters<Application["execute"]>): Uint8Array {
@@ -351,7 +351,7 @@ class IsolatedApplication implements IsolatedCallHandle {
         piece: context.piece,
         savepoint: context.savepoint,
         isDryRun: context.isDryRun,
-        isRecovered: this.#tellRecovery(context),
+        recovery: this.#tellRecovery(context),
         examined: this.#hasFormat4 && rules >= NAMED_RUNTIME_RULES ? offerExamination(payload, text) : undefined,
       };
       const receipt = this.#callGuest("execute", text, facts, reach, context.stepsMax);
