@@ -169,10 +169,14 @@ test.each([
     for (const moment of [{ applicationHeight: height }, { time }, block!])
       expect(await next.asOf("assets", "lamp", moment)).toEqual(versions[0]?.value);
     expect(await next.asOf("assets", "lamp", versions[2]!.block!)).toEqual(migration?.value);
-    await expect(next.asOf("assets", "lamp", { height })).rejects.toMatchObject({ nodeCode: "AMBIGUOUS_HEIGHT" });
+    await expect(next.asOf("assets", "lamp", { height })).rejects.toMatchObject({
+      details: { nodeCode: "AMBIGUOUS_HEIGHT" },
+    });
     await expect(next.query.ownerBy({ height })).rejects.toThrow("applicationHeight");
     expect(await next.query.ownerBy({ applicationHeight: height })).toBe(me);
-    await expect(next.submit.note({ height })).rejects.toMatchObject({ applicationCode: "AMBIGUOUS_HEIGHT" });
+    await expect(next.submit.note({ height })).rejects.toMatchObject({
+      details: { applicationCode: "AMBIGUOUS_HEIGHT" },
+    });
     expect((await next.submit.note({ applicationHeight: height })).result).toBe(me);
     expect(await provenVersions(`${net}/next`, recovered.url)).toMatchObject(
       versions
