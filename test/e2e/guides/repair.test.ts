@@ -34,7 +34,10 @@ step("A chain has an account, an entry and a failed transaction", async () => {
   ].map((printed) => /[0-9a-f]{64}/.exec(printed)?.[0]);
   const organisations = JSON.stringify({ north: { title: "North", admins: { ann, bob } } });
   edit("import { z }", 'import { accounts, allow } from "cairn-ledger/accounts/v2";\n$&');
-  edit("  .strict()", `$&.use(accounts({ organisations: ${organisations} }))`);
+  edit("import { application,", "import { anybody, application,");
+  edit('  .operation("open"', `  .use(accounts({ organisations: ${organisations} }))\n$&`);
+  edit("({ id, title }, state,", "anybody, $&");
+  edit("({ id }, { tickets }, { author })", "anybody, $&");
   edit(
     "  .query(",
     '  .operation("title", z.string(), allow(), (id, { tickets }, { caller }) => caller.name + tickets.get(id)!.title)\n$&',
