@@ -25,7 +25,7 @@ import { id, issue, newCertificate, unrevoked } from "./version1.ts";
 const owner = ({ id }, state) => unrevoked(state, id).organisation;
 
 export default before
-  .nextVersion()
+  .nextVersion({}, undefined, { loses: { requests: ["revoke"] } })
   .use(accounts({ roles: ["issuer"], outsideWitness: true }))
   .operation("issue", newCertificate, allow("issuer"), (input, state, context) =>
     issue({ ...input, kind: "diploma", suspended: false }, state, context),

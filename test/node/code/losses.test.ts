@@ -160,7 +160,7 @@ test("A declaration covers the fields within its own, and only the upgrade to it
 test("An overdue call that deletes an entry is not taken for a loss of the migration", () => {
   const define = () =>
     defineBooks(2_000)
-      .operation("purge", z.object({}), onlyScheduled, (_, { payees }) => void payees.delete("100"))
+      .operation("purge", z.object({}), onlyScheduled, (_, { payees }) => payees.delete("100"))
       .operation("plan", z.object({}), (_, _state, { schedule, time }) => schedule("purge", time + 9, "purge", {}));
   const first = define();
   const chain = testChain(first, { trusted: true });
