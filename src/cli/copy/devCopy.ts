@@ -205,7 +205,9 @@ async function packProject({ folder, entry, inForce, watcher, packer }: Round): 
   if (answer === undefined) return undefined;
   watcher.watch([...answer.hashes.keys()], startedAt);
   const { result } = answer;
-  const refuse = (why: string): undefined => void printError(`cairn: ${redactSecrets(why)}`);
+  const refuse = (why: string): undefined => {
+    printError(`cairn: ${redactSecrets(why)}`);
+  };
   if (!result.ok) return refuse(result.error.message);
   const loaded = loadPackedApplication(result.value.packed);
   const unguarded = loaded.ok ? describeUnguardedOperations(loaded.value) : undefined;

@@ -125,6 +125,8 @@ test("The commands refuse a loss in isolated code until its source declares it",
   await cairn(`testnet desk --producers 1 --base-port ${await reservePorts()} --application desk.cairn`);
   const { client, url } = await start(join(root, "desk/node0"));
   await client.for("desk").outcome({ fill: {} });
+  // The node writes its state to the directory a moment later.
+  await expect.poll(() => cairn("code try desk.cairn --from desk/node0"), { timeout: 60_000 }).toContain("payees (1,");
   const tryAndPropose = async (name: string, options: string): Promise<string[]> => {
     const changes = "{ payees: ({ euros }) => ({ cents: 100 * euros }) }";
     const next = `${define("cents: z.int()")}.upgradeFrom(first, ${changes}, ${options})`;
