@@ -223,7 +223,10 @@ test("Whatever calls one administrator makes alone, no request gets two approval
   await fc.assert(
     fc.property(fc.boolean().chain(draw), ({ hasOld, inbox, calls }) => {
       const { chain, add, confirm } = begin(desks[Number(inbox)]);
-      if (hasOld) [add("ann", "old"), confirm("bob", "old")];
+      if (hasOld) {
+        add("ann", "old");
+        confirm("bob", "old");
+      }
       const submitWithEachKey = (call: object): string[] =>
         [...names, ...Array.from({ length: 10 }, (_, at) => `spare${at}`)]
           .filter((each) => chain.query.accountOfKey({ key: keyOf(each) }))
