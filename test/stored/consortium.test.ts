@@ -62,7 +62,10 @@ test("The registry of release 0.3.0 keeps its accounts, keys and names in an upg
   const packed = readPacked(join(dir, "registry-2.cairn"));
   if (!packed.ok) throw new Error(packed.error);
   mkdirSync(join(dir, "src"));
-  for (const { path, text } of packed.value.modules) if (path.startsWith("src/")) writeFileSync(join(dir, path), text);
+  const withChecked = (text: string) =>
+    text.replace(/suspended: false,\s*\}\),\s*\},/, '$& { checked: ["certificate", "newest", "ofDocument"] },');
+  for (const { path, text } of packed.value.modules)
+    if (path.startsWith("src/")) writeFileSync(join(dir, path), withChecked(text));
   writeFileSync(join(dir, "package.json"), '{"type":"module"}');
   for (const [name, source] of Object.entries({ forgetful: VERSION_3, complete: VERSION_3 + SUSPEND })) {
     writeFileSync(join(dir, "src", `${name}.ts`), source);
