@@ -45,16 +45,21 @@ export function initializeState(
   states.recorder.begin({ height: 0, version });
   for (const name of listVersionedCollections(definition.parts)) states.recorder.beginHistory(access, name, true);
   // Whoever founds a chain checks all its entries afterwards.
+  const { protectsWaitingWork } = library;
   library.protectsWaitingWork = false;
-  const state = states.getState(access, 1);
-  const versions = definition.listVersions((later) => later.inherited !== undefined);
-  const setUps = versions.flatMap((each) => each.genesisSetUps ?? each.setUps);
-  for (const run of setUps) run(state, initialState);
-  if (genesis === undefined) return;
-  const read = validate(genesis.schema, initialState);
-  if ("problem" in read) throw new Error(`genesis initialState: ${read.problem}`);
-  if (rules >= STRICT_INPUT_RULES) requireKnownFields(genesis.schema, initialState, read.value, setUps.length > 0);
-  genesis.run(read.value as never, state as never, undefined as never);
+  try {
+    const state = states.getState(access, 1);
+    const versions = definition.listVersions((later) => later.inherited !== undefined);
+    const setUps = versions.flatMap((each) => each.genesisSetUps ?? each.setUps);
+    for (const run of setUps) run(state, initialState);
+    if (genesis === undefined) return;
+    const read = validate(genesis.schema, initialState);
+    if ("problem" in read) throw new Error(`genesis initialState: ${read.problem}`);
+    if (rules >= STRICT_INPUT_RULES) requireKnownFields(genesis.schema, initialState, read.value, setUps.length > 0);
+    genesis.run(read.value as never, state as never, undefined as never);
+  } finally {
+    library.protectsWaitingWork = protectsWaitingWork;
+  }
 }
 
 /**

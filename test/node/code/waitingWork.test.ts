@@ -116,8 +116,6 @@ const MISTAKES: readonly [string, z.ZodType, z.ZodType, object, string][] = [
     "fee: 1 is new",
   ],
   ["renames a field whose default applies", withDefault(400), RENAMED, UNSENT, "holdback: 400 vanishes"],
-  ["renames a field and reads a surplus one", FIRST, RENAMED.extend({ memo: z.string() }), SURPLUS, "holdback: 400"],
-  ["reads a surplus field", FIRST, FIRST.extend({ memo: z.string().optional() }), SURPLUS, 'memo: "m" is new'],
   ["converts a value differently", inCents(100), inCents(10), INPUT, "becomes 10000"],
   ["computes another field differently", withNet(1), withNet(2), INPUT, "net: "],
   [
@@ -179,7 +177,6 @@ const HARMLESS: readonly [string, z.ZodType, z.ZodType, object][] = [
   ["keeps an object of a class", withSum((cents) => new Money(cents)), withSum((cents) => new Money(cents)), INPUT],
   ["changes a default that does not apply", withDefault(0), withDefault(1), INPUT],
   ["removes an optional field that nobody has sent", withNote(FIRST), FIRST, INPUT],
-  ["keeps ignoring a surplus field", FIRST, FIRST, SURPLUS],
   ["keeps a schema that changes its argument", MUTATING, MUTATING, INPUT],
 ];
 
@@ -506,8 +503,17 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
     expect(describe(strict().use(keepRequests()))).toMatch(/^(?![^]*keepRequests)[^]*is refused: reason/);
   });
 
+  test("The trial refuses a fix that reads a surplus field of the work that earlier code has stored", () => {
+    const { chain } = asEarlierCode(() => begin(FIRST.loose(), SURPLUS));
+    const inForce = defineDesk(FIRST);
+    const upgraded = chain.upgrade(inForce, { finish: false });
+    const reading = defineDesk(FIRST.extend({ memo: z.string().optional() }));
+    expect(listFaults(tryCode(inForce, reading, upgraded))[0]).toContain('memo: "m" is new');
+    expect(isRefused(tryCode(inForce, defineDesk(FIRST), upgraded))).toBe(false);
+  });
+
   test("A surplus field does not end the work that earlier code has stored", () => {
-    const begun = asEarlierCode(() => begin(FIRST, { ...INPUT, memo: "never read" }));
+    const begun = asEarlierCode(() => begin(FIRST.loose(), SURPLUS));
     expect(finish(begun, defineDesk(FIRST))).toEqual(payAll(600));
   });
 });
