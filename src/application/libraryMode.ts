@@ -5,8 +5,11 @@ import { OUTPUT_HASH_RULES } from "../../chain/versions.ts";
 export const library = {
   /** Whether a packed file contains this library. Trusted code runs with the library of each node. */
   isIsolated: false,
-  /** Whether the running call stores and checks fingerprints. */
-  protectsWaitingWork: false,
+  /**
+   * Whether the running call makes the checks that came with rules 9, such as those of fingerprints and written entries.
+   * A packed file makes them always, unless it stands in for an earlier file in a replay.
+   */
+  followsRules9: false,
   /** The context of the running transaction or query. */
   context: undefined as Pick<QueryContext, "time" | "recovery"> | undefined,
   /** Gives the number by which the running file names itself (`runtime/isolation/codeNumber.ts`), if all nodes run that file. */
@@ -16,5 +19,5 @@ export const library = {
 /** Begins a call of trusted code, which under earlier rules must compute the same results as earlier releases. */
 export function adaptLibraryToRules(rules: number, context?: typeof library.context): void {
   library.context = context;
-  if (!library.isIsolated) library.protectsWaitingWork = rules >= OUTPUT_HASH_RULES;
+  if (!library.isIsolated) library.followsRules9 = rules >= OUTPUT_HASH_RULES;
 }

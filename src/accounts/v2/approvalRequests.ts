@@ -8,7 +8,7 @@
 import { sha256 } from "../../application/index.ts";
 import { stringifySorted } from "../../application/json.ts";
 import { contains, peek, rememberReads, setJson } from "../../application/libraryEntries.ts";
-import { library } from "../../application/storedInputs.ts";
+import { library } from "../../application/libraryMode.ts";
 import {
   getAccount,
   findDemotion,

@@ -9,7 +9,7 @@ import { type CallContext, fail, type Guard } from "../../application/index.ts";
 import { markAsPlain } from "../../application/guard.ts";
 import { peek } from "../../application/libraryEntries.ts";
 import { getExecutionContext } from "../../application/running/operations.ts";
-import { library } from "../../application/storedInputs.ts";
+import { library } from "../../application/libraryMode.ts";
 import { countApprovals, isPartyMember } from "./approvalParties.ts";
 import { getAccount } from "./members.ts";
 import {
@@ -43,7 +43,7 @@ export function grantRoles(
   state: State,
   context: GrantContext,
 ): ConfirmationNotice | undefined {
-  const isRecorded = library.protectsWaitingWork && getExecutionContext(context).rules >= CONFIRMATION_RULES;
+  const isRecorded = library.followsRules9 && getExecutionContext(context).rules >= CONFIRMATION_RULES;
   const before = isRecorded ? peek(state.namedAccounts, name) : undefined;
   // The approvers are looked up first, because one of them may be giving up the role of an administrator.
   const isAlone = isRecorded && adminApprovals > 1 && !hasSecondAdmin(state, context);

@@ -2,7 +2,7 @@
  * Limits on the input of a pending request. Other organisations list it by a query, which no input may cause to fail.
  */
 import { isPlain } from "../../application/shortcuts.ts";
-import { library } from "../../application/storedInputs.ts";
+import { library } from "../../application/libraryMode.ts";
 import { failOperation, hasInbox, type View } from "./state.ts";
 
 /** Maximum size of a pending request's input as JSON, because the receipt of the last approval repeats the input. */

@@ -8,7 +8,7 @@ import { VERSION_KEY } from "../indexes.ts";
 import type { Parts } from "../parts.ts";
 import { type Schema, validate } from "../schema.ts";
 import { isSurelyKept } from "../shortcuts.ts";
-import { adaptLibraryToRules, library } from "../storedInputs.ts";
+import { adaptLibraryToRules, library } from "../libraryMode.ts";
 import { dropUnknownFields, formatFieldNames } from "../unknownFields.ts";
 import { Migrator } from "../upgrading/migrator.ts";
 import { MIGRATION_KEY, readStateVersion } from "../upgrading/migrationRecord.ts";
@@ -44,22 +44,15 @@ export function initializeState(
   states.scope = library.context = undefined;
   states.recorder.begin({ height: 0, version });
   for (const name of listVersionedCollections(definition.parts)) states.recorder.beginHistory(access, name, true);
-  // Whoever founds a chain checks all its entries afterwards.
-  const { protectsWaitingWork } = library;
-  library.protectsWaitingWork = false;
-  try {
-    const state = states.getState(access, 1);
-    const versions = definition.listVersions((later) => later.inherited !== undefined);
-    const setUps = versions.flatMap((each) => each.genesisSetUps ?? each.setUps);
-    for (const run of setUps) run(state, initialState);
-    if (genesis === undefined) return;
-    const read = validate(genesis.schema, initialState);
-    if ("problem" in read) throw new Error(`genesis initialState: ${read.problem}`);
-    if (rules >= STRICT_INPUT_RULES) requireKnownFields(genesis.schema, initialState, read.value, setUps.length > 0);
-    genesis.run(read.value as never, state as never, undefined as never);
-  } finally {
-    library.protectsWaitingWork = protectsWaitingWork;
-  }
+  const state = states.getState(access, 1);
+  const versions = definition.listVersions((later) => later.inherited !== undefined);
+  const setUps = versions.flatMap((each) => each.genesisSetUps ?? each.setUps);
+  for (const run of setUps) run(state, initialState);
+  if (genesis === undefined) return;
+  const read = validate(genesis.schema, initialState);
+  if ("problem" in read) throw new Error(`genesis initialState: ${read.problem}`);
+  if (rules >= STRICT_INPUT_RULES) requireKnownFields(genesis.schema, initialState, read.value, setUps.length > 0);
+  genesis.run(read.value as never, state as never, undefined as never);
 }
 
 /**

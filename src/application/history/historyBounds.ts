@@ -5,7 +5,7 @@
 import { utf8 } from "../../../base/bytes.ts";
 import type { MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
 import { listKeyNames, type Parts } from "../parts.ts";
-import { library } from "../storedInputs.ts";
+import { library } from "../libraryMode.ts";
 import { listVersionedCollections } from "./declarations.ts";
 import { type HistoryBounds, readHistoryStart, toHistoryStartKey } from "./entryVersions.ts";
 
@@ -26,7 +26,7 @@ export function recordHistoryBreaks(
   mayHaveNewKeys: (collection: string) => boolean = () => false,
 ): void {
   // A genesis has no time, and no past.
-  if (!library.protectsWaitingWork || place?.time === undefined) return;
+  if (!library.followsRules9 || place?.time === undefined) return;
   const block = { height: place.height, time: place.time };
   const [namesBefore, names] = [listKeyNames(upgrade.before), listKeyNames(upgrade.parts)];
   for (const name of listVersionedCollections(upgrade.parts)) {

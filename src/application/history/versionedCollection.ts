@@ -6,7 +6,7 @@ import { FORM_RULES, MOMENT_RULES, RULES_VERSION } from "../../../chain/versions
 import { StoredCollection } from "../collection.ts";
 import type { Kept } from "../indexes.ts";
 import { encodeKey, type Key, KEY_MAX_BYTES } from "../key.ts";
-import { library } from "../storedInputs.ts";
+import { library } from "../libraryMode.ts";
 import { type Conversion, convertVersion, type FormChange, toUnchangedMarkerKey } from "./versionConversion.ts";
 import { toDeferredVersionsKey, findPendingVersion, recordPendingVersion } from "./pendingVersions.ts";
 import type { HistoryRecorder } from "./historyRecorder.ts";
@@ -79,7 +79,7 @@ export class VersionedCollection<V, K extends Key> extends StoredCollection<V, K
 
   /** False in the operations of old blocks, which must keep their results. Queries have no recorder. */
   get #checksReads(): boolean {
-    return library.protectsWaitingWork || this.#recorder === undefined;
+    return library.followsRules9 || this.#recorder === undefined;
   }
 
   #resolveRange({ before, limit, height, applicationHeight, time }: VersionRange): StoredRange {

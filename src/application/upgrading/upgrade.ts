@@ -11,7 +11,7 @@ import { deleteIndexes, VERSION_KEY } from "../indexes.ts";
 import type { Key } from "../key.ts";
 import { getIndexDefinitions, type Parts } from "../parts.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
-import { adaptLibraryToRules } from "../storedInputs.ts";
+import { adaptLibraryToRules } from "../libraryMode.ts";
 import { hasSameIndexRows } from "./indexComparison.ts";
 
 export type MigrationSteps = Generator<void, void, undefined>;

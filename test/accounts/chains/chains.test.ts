@@ -6,7 +6,7 @@ import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { sha256Hex } from "../../../base/hash.ts";
 import type { Application } from "../../../chain/execution/application.ts";
 import { encodePayload } from "../../../src/application/json.ts";
-import { library } from "../../../src/application/storedInputs.ts";
+import { library } from "../../../src/application/libraryMode.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
 import { loadTrustedSource } from "../../../src/runtime/trusted/loadTrusted.ts";
 import { scratchDirectory } from "../../fixtures/resources.ts";
@@ -53,7 +53,7 @@ class CommonChain {
       const state = newState();
       for (const { key, value } of this.states[index]!.range("", undefined, 1_000)) state.put(key, value);
       // Trusted code stores other fingerprints of inputs, unless the library is told to stand in for isolated code.
-      library.isIsolated = library.protectsWaitingWork = true;
+      library.isIsolated = library.followsRules9 = true;
       try {
         const receipt = each.execute(encodePayload(operation), state, {
           ...BLOCK,

@@ -4,7 +4,8 @@ import { z } from "zod";
 import * as v1 from "../../../src/accounts/v1/index.ts";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { anybody, application, collection, onlyScheduled, repeating } from "../../../src/application/index.ts";
-import { INPUT_QUERY, library } from "../../../src/application/storedInputs.ts";
+import { library } from "../../../src/application/libraryMode.ts";
+import { INPUT_QUERY } from "../../../src/application/storedInputs.ts";
 import { describeUpgradeTrials } from "../../../src/cli/producers/formatUpgradeTrials.ts";
 import { updateRequests } from "../../../src/client/submit/requestUpdates.ts";
 import { requireExpectedRequest } from "../../../src/gateway/requests.ts";
@@ -183,7 +184,7 @@ const HARMLESS: readonly [string, z.ZodType, z.ZodType, object][] = [
 /** Runs a function with a library that stores no fingerprints, like that of release 0.7.0. */
 function asEarlierCode<T>(run: () => T): T {
   const present = { ...library };
-  Object.assign(library, { isIsolated: true, protectsWaitingWork: false });
+  Object.assign(library, { isIsolated: true, followsRules9: false });
   const result = run();
   Object.assign(library, present);
   return result;
@@ -205,7 +206,7 @@ const listFaults = (trial: ReturnType<typeof tryCode>) => listFindings("harm", t
 const isRefused = (trial: ReturnType<typeof tryCode>) => listFaults(trial).length > 0;
 
 describe.each(["isolated", "trusted"])("In %s code", (trust) => {
-  beforeEach(() => void (library.isIsolated = library.protectsWaitingWork = trust === "isolated"));
+  beforeEach(() => void (library.isIsolated = library.followsRules9 = trust === "isolated"));
   afterEach(() => void (library.isIsolated = false));
 
   test("a schema that converts its argument in place converts the input of waiting work once", () => {
