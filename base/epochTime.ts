@@ -1,7 +1,8 @@
 /** Recognizes times that were given in seconds, as many other systems take them, instead of milliseconds. */
 
-/** In milliseconds, this time is in April 1970. In seconds, it is in the year 2286. */
-const PLAUSIBLE_TIME_MIN_MS = 1e10;
+/** In milliseconds, this time is in January 1978. In seconds, it follows the year 9999, which often stands for "never". */
+const PLAUSIBLE_TIME_MIN_MS = 253_402_300_800;
+const YEAR_MS = 31_557_600_000;
 
 /** Whether a time since the epoch is probably in seconds. Zero is not, because it is the usual way to say "at once". */
 export function looksLikeSeconds(time: number | undefined): time is number {
@@ -17,5 +18,5 @@ export function isTimeInSeconds(
 }
 
 export function describeTimeInSeconds(subject: string, time: number): string {
-  return `${subject}: time ${time} is in 1970. Give it in milliseconds since the epoch, not in seconds`;
+  return `${subject}: time ${time} is in ${1970 + Math.floor(time / YEAR_MS)}. Give it in milliseconds since the epoch, not in seconds`;
 }

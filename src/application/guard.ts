@@ -107,6 +107,8 @@ export interface Guard<P, Input, Added extends object, Result = never> {
   ): unknown;
   /** Name of the extension that created the guard. The application's `guardedBy` finds operations by it. */
   readonly source?: string;
+  /** @internal Says why the guard is not what its author has meant. */
+  readonly mistake?: string;
   /** @internal In `accounts/v1`, the roles with which several accounts of one organisation approve a call. */
   readonly countedRoles?: readonly string[];
   /** Type for clients; the field does not exist at run time. */
@@ -124,6 +126,13 @@ export function markAsPlain<G extends { readonly run: object }>(guard: G): G {
 /** Whether an operation with this guard surely takes no approvals. An application's own guard may wrap one that does. */
 export function takesNoApprovals(guard: { readonly run: object } | undefined): boolean {
   return guard === undefined || plainRuns.has(guard.run);
+}
+
+/** Returns a guard with a `mistake` if its function has got an option that it would ignore, such as a misspelt one. */
+export function noteUnknownOptions<G extends object>(guard: G, maker: string, options: object, known: string[]): G {
+  const unknown = Object.keys(options).filter((name) => !known.includes(name));
+  if (unknown.length === 0) return guard;
+  return { ...guard, mistake: `${maker} has no option ${unknown.join(" or ")}, only ${known.join(", ")}` };
 }
 
 function failNotScheduled(): never {

@@ -17,7 +17,6 @@ import { Stopped } from "../runtime/isolation/runtimeErrors.ts";
 import { APPLICATION_NAMES } from "../runtime/loading/applicationByName.ts";
 import { loadPackedApplication, resolveSource } from "../runtime/loading/loadApplication.ts";
 import { getRulesNeeded, isPackedFile, type Packed, readPacked } from "../runtime/loading/packedFile.ts";
-import { describeUnguardedOperations } from "../runtime/loading/unguardedOperations.ts";
 import { explainPackFailure, packIsolated } from "../runtime/packing/packIsolated.ts";
 import { checkEntries } from "../storage/entries/entryCheck.ts";
 import { listCollectionsWithSchemas } from "../storage/entries/entryQueries.ts";
@@ -86,8 +85,8 @@ export function foundChain(
   if (outdated !== undefined) return err({ code: "RULES_OUTDATED", messages: [outdated] });
   const chosen = chooseFoundingCode(plan.application, isTrusted);
   if (!chosen.ok) return chosen;
-  const unguarded = chosen.value && describeUnguardedOperations(chosen.value.application);
-  if (unguarded !== undefined) return refuseCode(unguarded);
+  const mistakes = chosen.value?.application.guardMistakes;
+  if (mistakes !== undefined) return refuseCode(mistakes);
   const needed = chosen.value?.packed ? getRulesNeeded(chosen.value.packed) : rules;
   if (rules < needed) {
     const remedy = "Leave out --rules, or pack the code with the release that the other nodes run";

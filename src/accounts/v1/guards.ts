@@ -1,5 +1,6 @@
 /** Guards by which an operation declares who may call it. */
 import type { Guard, ViewOf } from "../../application/index.ts";
+import { noteUnknownOptions } from "../../application/guard.ts";
 import { type Approval, type Approved, guardOf, requireAccess, requireRole, SOURCE, WEEK_MS } from "./approvals.ts";
 import { type AccountParts, type Caller, callerOf } from "./state.ts";
 
@@ -33,9 +34,9 @@ export interface ApprovalOptions<P, Input> extends AllowOptions<P, Input> {
 /** Lets accounts with a role call an operation, or all accounts if no role is given. The context gets `caller`. */
 export function allow<P, Input>(
   roles?: NoInfer<Roles<P>>,
-  { organisation }: NoInfer<AllowOptions<P, Input>> = {},
+  options: NoInfer<AllowOptions<P, Input>> = {},
 ): Guard<P, Input, { readonly caller: Caller<RoleOf<P>> }> {
-  const access = { roles: roles === undefined ? undefined : listOf(roles), organisation };
+  const access = { roles: roles === undefined ? undefined : listOf(roles), organisation: options.organisation };
   const guard: Guard<AccountParts, Input, { readonly caller: Caller }> = {
     source: SOURCE,
     admit: (_, state, { author }) => requireRole(callerOf(state, author), access.roles),
@@ -45,7 +46,7 @@ export function allow<P, Input>(
       return next({ caller });
     },
   };
-  return guard as never;
+  return noteUnknownOptions(guard, "allow", options, ["organisation"]) as never;
 }
 
 /**
@@ -68,7 +69,8 @@ export function approvedBy<P, Input>(
     withinMs,
   });
   const countedRoles = count > 1 && !acrossOrganisations ? [...listOf(proposers), ...listOf(roles)] : [];
-  return { ...guard, countedRoles } as never;
+  const known = ["proposers", "organisation", "acrossOrganisations", "withinMs"];
+  return noteUnknownOptions({ ...guard, countedRoles }, "approvedBy", options, known) as never;
 }
 
 export function requireCount(what: string, count: number, most: number): void {

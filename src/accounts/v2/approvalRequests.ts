@@ -515,7 +515,7 @@ export function listPendingRequests(
     if (caller !== undefined) {
       if (caller.name === request.requester) continue;
       const parties = listRemainingParties(request, state);
-      if (!isApprovalNeeded(caller, parties, listValidApprovals(request, parties, state))) continue;
+      if (!hasFreePlace(caller, parties, listValidApprovals(request, parties, state))) continue;
     }
     const view = toRequestView(id, request, state, now, findObstacle);
     if (view.status !== "waiting") continue;

@@ -114,9 +114,12 @@ function listGrantors(approver: Approver, parties: readonly NamedParty[], isRequ
   // The requester takes a place in the first party.
   const open = isRequester ? parties.slice(0, 1) : parties.slice(parties[0]!.count === 1 ? 1 : 0);
   // Other roles are ignored, or an administrator could block their own removal by giving a role to a colleague.
-  const needed = open.flatMap((party) =>
-    isPartyMember(party, approver) && !isPartyMember(party, confirmed) ? (party.roles ?? []) : [],
-  );
+  const needed = open.flatMap((party) => {
+    if (!isPartyMember(party, approver)) return [];
+    // A policy function may have named the account for any of its roles.
+    if (party.account !== undefined) return roles;
+    return isPartyMember(party, confirmed) ? [] : (party.roles ?? []);
+  });
   return unconfirmed.filter(({ role }) => role === undefined || needed.includes(role)).map(({ by }) => by);
 }
 

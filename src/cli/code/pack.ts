@@ -11,7 +11,6 @@ import { isFrozen, listFrozenVersions } from "../../runtime/packing/frozenVersio
 import { explainPackFailure, type PackFailure, packIsolated } from "../../runtime/packing/packIsolated.ts";
 import { packTrusted } from "../../runtime/trusted/packTrusted.ts";
 import { isPackedFile } from "../../runtime/loading/packedFile.ts";
-import { describeUnguardedOperations } from "../../runtime/loading/unguardedOperations.ts";
 import { toPrintable } from "../../system/displayText.ts";
 import { Failure, unwrapOrFail } from "../../system/failure.ts";
 import type { ExitStatus } from "../error.ts";
@@ -43,8 +42,8 @@ export async function packCommand(module: string | undefined, flags: Flags["pack
 export async function packChecked(module: string | undefined, isIsolated: boolean): Promise<PackedApplication> {
   const entry = findEntryFile(module);
   const made = await pack(entry, isIsolated);
-  const unguarded = isFrozen(entry) ? undefined : describeUnguardedOperations(made.loaded);
-  if (unguarded !== undefined) throw new Failure("invalid", unguarded);
+  const mistakes = isFrozen(entry) ? undefined : made.loaded.guardMistakes;
+  if (mistakes !== undefined) throw new Failure("invalid", mistakes);
   await checkCalls(entry, made.loaded);
   await checkInheritedCalls(entry, made.oldForm?.conversions ?? [], made.loaded.describe?.().valueSchemas);
   await checkNewCollections(entry, made.loaded.describe?.().removed);

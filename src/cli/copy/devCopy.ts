@@ -30,7 +30,6 @@ import { addAccountKeys, type StoredChain, writeCopyState } from "../../recovery
 import { takeOverTemporaryState } from "../../recovery/copiedState.ts";
 import { applicationByName } from "../../runtime/loading/applicationByName.ts";
 import { loadPackedApplication } from "../../runtime/loading/loadApplication.ts";
-import { describeUnguardedOperations } from "../../runtime/loading/unguardedOperations.ts";
 import { Packer } from "../../runtime/packing/packer.ts";
 import { toCoreStateReader } from "../../storage/derived/stateDatabase.ts";
 import { writeAtomically } from "../../system/atomicFile.ts";
@@ -210,8 +209,8 @@ async function packProject({ folder, entry, inForce, watcher, packer }: Round): 
   };
   if (!result.ok) return refuse(result.error.message);
   const loaded = loadPackedApplication(result.value.packed);
-  const unguarded = loaded.ok ? describeUnguardedOperations(loaded.value) : undefined;
-  if (unguarded !== undefined) return refuse(unguarded);
+  const mistakes = loaded.ok ? loaded.value.guardMistakes : undefined;
+  if (mistakes !== undefined) return refuse(mistakes);
   const file = join(folder, "edited.cairn");
   writeAtomically(file, result.value.packed.bytes);
   return result.value.packed.code === inForce ? undefined : file;

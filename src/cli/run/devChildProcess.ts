@@ -9,7 +9,6 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { isolateAllSources, type PackedSource, replaceIsolatedSource } from "../../runtime/loading/loadApplication.ts";
-import { describeUnguardedOperations } from "../../runtime/loading/unguardedOperations.ts";
 import { listApplicationFiles } from "../../runtime/packing/sourceFiles.ts";
 import { findFreeBasePort } from "../../devnet/ports.ts";
 import { type ChosenApplication, toGenesisApplication } from "../../directory/genesisApplication.ts";
@@ -128,9 +127,8 @@ async function awaitLoadableCode(flags: Flags["dev"]): Promise<void> {
  * Loads the new application code before the node is stopped, so that code that fails to load leaves the node running.
  */
 async function loadCode(flags: Flags["dev"]): Promise<void> {
-  const application = chooseApplication(flags)?.application;
-  const unguarded = application && describeUnguardedOperations(application);
-  if (unguarded !== undefined) throw new Failure("invalid", unguarded);
+  const mistakes = chooseApplication(flags)?.application.guardMistakes;
+  if (mistakes !== undefined) throw new Failure("invalid", mistakes);
   if (process.send?.(LOADED_MESSAGE) !== undefined) await once(process, "message");
 }
 

@@ -21,6 +21,7 @@ import { writeSlabs } from "../../application/indexes.ts";
 import { decodeJson, PLAIN_SUCCESS, readOperations } from "../../application/json.ts";
 import { findLossyJson } from "../../application/parseJson.ts";
 import { guardLegacyPackedFile } from "../../application/legacy/packedFiles.ts";
+import { toPrintable } from "../../system/displayText.ts";
 import { createHostFunctions, type CallCapabilities, offerExamination } from "./hostFunctions.ts";
 import type { RuntimeCallCache, Meter } from "./runtimeCallCache.ts";
 import { loadProgram } from "./largeStackLoading.ts";
@@ -210,8 +211,7 @@ class IsolatedApplication implements IsolatedCallHandle {
       code,
       [ISOLATE]: this,
       usedSteps: () => this.#usedSteps,
-      unguardedOperations: outline.unguardedOperations,
-      unprotectedRoles: outline.unprotectedRoles,
+      guardMistakes: outline.guardMistakes && toPrintable(outline.guardMistakes),
       initialize: (initialState, state, inForce, rules) => {
         // Earlier files take no rules here, and a further fact would cost them steps.
         const given = this.#hasFormat4 ? [inForce, rules] : [inForce];

@@ -45,8 +45,7 @@ export function withStepLimit(application: Application, edition: Edition = "pres
     name: application.name,
     version: application.version,
     findRulesConflict: (versions) => findRulesConflict(application, versions),
-    unguardedOperations: application.unguardedOperations,
-    unprotectedRoles: application.unprotectedRoles,
+    guardMistakes: application.guardMistakes,
     initialize: (...given) => unlimited(() => application.initialize(...given)),
     check: (payload, state, version, rules, time = 0) =>
       withClock(

@@ -58,6 +58,17 @@ function begin(desk = defineDesk()) {
   };
 }
 
+test("A role that one administrator has given alone also counts where a policy names the account", () => {
+  const { as, add, give, confirm, ask } = begin();
+  add("ann", "eve");
+  confirm("bob", "eve");
+  give("ann", "eve", "treasurer");
+  const request = ask("ann", [{ role: "admin" }, { account: "north/eve" }]);
+  expect(() => as("eve").approve(request)).toThrow(failure("UNCONFIRMED"));
+  confirm("bob", "eve", "treasurer");
+  expect(as("eve").approve(request).result.status).toBe("executed");
+});
+
 test.each([true, false])("With inbox: %s, a second administrator's one call makes a new treasurer count", (inbox) => {
   const { chain, as, add, confirm, ask } = begin(defineDesk({ inbox }));
   const step = (name: string) =>
@@ -69,7 +80,7 @@ test.each([true, false])("With inbox: %s, a second administrator's one call make
   expect(findDan()?.unconfirmed).toEqual([{ by: "north/ann" }]);
   const request = ask("dan");
   expect(() => as("eve").approve(request)).toThrow(`north/ann would supply two approvals: ${step("eve")}`);
-  expect(listInbox()).toEqual([]);
+  expect(listInbox()).toMatchObject([request]);
 
   // The confirmation of the requester counts for the request that already waits.
   expect(confirm("bob", "dan", "treasurer")).toBeUndefined();

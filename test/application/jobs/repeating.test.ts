@@ -39,9 +39,9 @@ for (const trusted of [false, true])
       ["daily", Date.UTC(2028, 0, 1, 6)],
       ["rent", Date.UTC(2028, 0, 21, 6)],
     ])(
-      "The function of %s, which adds to a time, keeps its day and hour since 1970 within the steps of a call",
+      "The function of %s, which adds to a time, keeps its day and hour since 1978 within the steps of a call",
       (name, at) => {
-        const { chain } = open(name, Date.UTC(1970, 4, 21, 6) - T);
+        const { chain } = open(name, Date.UTC(1978, 0, 21, 6) - T);
         chain.time += 1_000;
         expect([chain.failed, chain.scheduled]).toMatchObject([[], [{ at }]]);
       },
@@ -74,6 +74,10 @@ for (const trusted of [false, true])
     it.each([T / 1000, 60_000])("The time %i is refused, because it looks like seconds", (at) => {
       const message = `the scheduled call "a": time ${at} is in 1970. Give it in milliseconds since the epoch, not in seconds`;
       expect(() => open("tick", at - T)).toThrow(expect.objectContaining({ code: "INVALID_SCHEDULE", message }));
+    });
+
+    it("The end of the year 9999 in seconds is refused, too", () => {
+      expect(() => open("tick", Date.UTC(9999, 11, 31) / 1000 - T)).toThrow("is in 1978. Give it in milliseconds");
     });
 
     it.each([0, T - 60_000])("The time %i, which has passed, means at once", (at) => {

@@ -22,6 +22,9 @@ const SCHEMAS = [
   "z.array(z.int().optional())",
   "z.record(z.string(), z.union([z.int(), z.object({})]))",
   "z.object({ a: z.int().optional() }).refine(({ a }) => a !== 0)",
+  "z.union([z.string().refine((text) => BigInt(text) > 0n), z.string()])",
+  "z.int().superRefine((number, context) => void (number === 0 && context.addIssue({ code: 'custom' })))",
+  "z.union([z.int(), z.string().refine(() => Promise.resolve(true))])",
   "z.coerce.number()",
 ];
 

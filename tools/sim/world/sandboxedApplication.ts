@@ -12,7 +12,6 @@ import { enableImageCache } from "../../../src/runtime/isolation/loadMachine.ts"
 import { openDiskCache } from "../../../src/runtime/isolation/memoryImageCache.ts";
 import { RuntimeCallCache } from "../../../src/runtime/isolation/runtimeCallCache.ts";
 import { loadIsolatedSource } from "../../../src/runtime/loading/isolatedSource.ts";
-import { describeUnguardedOperations } from "../../../src/runtime/loading/unguardedOperations.ts";
 import { isFrozen } from "../../../src/runtime/packing/frozenVersions.ts";
 import { explainPackFailure, packForTest } from "../../../src/runtime/packing/packIsolated.ts";
 import { isCairnSource } from "../../../src/runtime/packing/sourceFiles.ts";
@@ -39,8 +38,8 @@ export function loadSandboxedCopy(application: ApplicationWithCodes, { trusted =
   const cache = trusted ? sandboxedCache.trusted : sandboxedCache.isolated;
   return cache.getOrInsertComputed(key, () => {
     const site = findDefinitionSite(application);
-    const unguarded = site && isFrozen(site.file) ? undefined : describeUnguardedOperations(application);
-    if (unguarded !== undefined) throw new Error(unguarded);
+    const mistakes = site && isFrozen(site.file) ? undefined : application.guardMistakes;
+    if (mistakes !== undefined) throw new Error(mistakes);
     const copy =
       site && !isTestFile(site) ? (trusted ? loadTrustedCopy : loadIsolatedCopy)(application, site) : undefined;
     if (copy === undefined && !trusted) warnNotSandboxed(application);

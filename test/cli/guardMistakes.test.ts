@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import * as v1 from "../../src/accounts/v1/index.ts";
-import { accounts, allow } from "../../src/accounts/v2/index.ts";
+import { accounts, allow, approvedBy } from "../../src/accounts/v2/index.ts";
 import { anybody, application, onlyScheduled } from "../../src/application/index.ts";
 import { writeProject } from "../../tools/bench/project.ts";
 import { keyOf, testChain } from "../../tools/sim/testChain.ts";
@@ -24,6 +24,16 @@ it.each([
     .operation("timed", z.object({}), onlyScheduled, () => 1)
     .operation("forgotten", z.object({}), () => 1);
   expect(() => testChain(desk, { trusted: true })).toThrow(NAMED);
+});
+
+it("testChain names the options that a guard would ignore", () => {
+  const desk = application("desk", {})
+    .use(accounts({ organisations }))
+    .operation("edit", z.object({}), allow("admin", { organization: () => "north" }), () => 1)
+    .operation("pay", z.object({}), approvedBy({ role: "admin" }, { count: 2, withinMs: 5 }), () => 1);
+  expect(() => testChain(desk, { trusted: true })).toThrow(
+    "in edit, allow has no option organization, only organisation. Also, in pay, approvedBy has no option count, only atLeast, withinMs",
+  );
 });
 
 it("A public operation runs without a signature, and passes its caller on to the operations that it calls", () => {
