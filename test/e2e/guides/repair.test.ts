@@ -94,7 +94,10 @@ step(
     expect(await list()).toMatchObject([["a", { title: "The roof leaks" }]]);
 
     write("src/application.ts", original.replace("owner: z.string(),", "$& note: z.string().optional(),"));
-    edit("  .query(", `${repair.replace("It leaks", "The roof leaks").replace("...ticket,", '$& note: "repaired",')}$&`);
+    edit(
+      "  .query(",
+      `${repair.replace("It leaks", "The roof leaks").replace("...ticket,", '$& note: "repaired",')}$&`,
+    );
     await deploy();
     await terminal.type("cairn call repair '{}' --key me");
     const goBack = "cairn producers propose devnet/node0 --application tickets-1.cairn";
