@@ -1,5 +1,6 @@
 /** Finds the entries and fields of which nothing remains after a migration. */
-import { equalBytes, utf8 } from "../../../base/bytes.ts";
+import { equalBytes } from "../../../base/bytes.ts";
+import type { StateView } from "../../../chain/execution/application.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { decodeJson } from "../../application/json.ts";
 import { decodeEntryKey } from "../../application/upgrading/collectionChanges.ts";
@@ -7,16 +8,16 @@ import { listRows } from "../../storage/entries/entryQueries.ts";
 import type { LossList } from "./losses.ts";
 import { MigrationProbe, type ProbeSetting } from "./migrationProbe.ts";
 import type { CollectionChange } from "./trialState.ts";
+import { changeEnd, changeStart, listValuesOnlyIn, type Path, replaceAt, type Scalar } from "./valueVariants.ts";
 
 /** Number of the changed fields that are probed in a collection, whose users may choose the names. */
 const FIELDS_MAX = 100;
-/** Number of the different values that are probed, for each field and each way in which it changes. */
+/** Number of the different values that are probed besides the richest, for each field and each way in which it changes. */
 const VALUES_MAX = 3;
-/** Number of the deleted entries that are probed in a collection. The others are counted. */
+/** Number of the first deleted entries that are probed in a collection. The others are counted. */
 const ENTRIES_MAX = 20;
-
-type Scalar = string | number | boolean;
-type Path = readonly (string | number)[];
+/** Number of a field's different values for which a deleted entry is probed too, since a filter may forget a rare status. */
+const KINDS_MAX = 10;
 
 /** A value that its entry does not have in the same place after the migration. */
 interface Sample {
@@ -29,7 +30,7 @@ interface Sample {
 
 interface Survey {
   readonly goneCount: number;
-  /** The state keys of the first entries that are deleted, or left in a removed collection. */
+  /** The state keys of some entries that are deleted, or left in a removed collection. */
   readonly goneKeys: readonly string[];
   readonly fields: ReadonlyMap<string, readonly Sample[]>;
   readonly hasMoreFields: boolean;
@@ -48,7 +49,7 @@ interface Migration extends Omit<ProbeSetting, "ignored" | "onStep"> {
 
 /** Adds the lost entries and fields to a list. @returns descriptions of what was not checked */
 export function findLostData(migration: Migration, losses: LossList): string[] {
-  const { proposed, from, histories, counts, onChecked } = migration;
+  const { stored, proposed, from, histories, counts, onChecked } = migration;
   const listRemoved = (version: number) => new Set(proposed.application.describe?.(version).removed);
   const removed = listRemoved(proposed.context.version);
   const ignored = removed.union(new Set(histories));
@@ -69,10 +70,14 @@ export function findLostData(migration: Migration, losses: LossList): string[] {
     else if (goneCount > 0) moved.set(name, goneCount);
     for (const [field, all] of fields) {
       const samples = all.filter(({ key, fate }) => fate !== "gone with its entry" || isMoved(key));
+      // A collection that serves as a set has its data in the keys.
+      if (field === "" && samples.every(({ value, fate }) => value === true && fate === "gone with its entry"))
+        continue;
       const path = field === "" ? name : `${name}.${field}`;
-      const sample = findLostValue(samples, (each) =>
-        probe.dependsOn(each.key, listVariants(each, migration), losses.isDeclared("fields", path)),
-      );
+      const isExpected = losses.isDeclared("fields", path);
+      const sample =
+        findLostValue(samples, (each) => leavesTrace(each, probe, stored, isExpected)) ??
+        samples.find((each) => isCutShort(each, probe, stored));
       const what = field === "" ? `the values of ${name}` : `the field ${field} of ${name}`;
       if (sample) losses.add("fields", path, `${what}, as in the entry ${formatKey(sample.key)}`);
     }
@@ -82,7 +87,7 @@ export function findLostData(migration: Migration, losses: LossList): string[] {
     unchecked.push("whether the migration carries over all values that it finds through other entries");
   // Entries that move to the same key overwrite each other, and a filter may drop entries that were not probed.
   const places = counts
-    .filter(({ name }) => !ignored.has(name))
+    .filter(({ name }) => probe.destinations.has(name))
     .reduce((sum, { name, added, changed }) => sum + added + (moved.has(name) ? 0 : changed), 0);
   const gone = moved.values().reduce((sum, count) => sum + count, 0);
   if (gone > places)
@@ -97,37 +102,40 @@ export function findLostData(migration: Migration, losses: LossList): string[] {
 
 /** Reads all entries, because the first few may lack an optional field. */
 function surveyCollection(name: string, isRemoved: boolean, { stored, proposed, onChecked }: Migration): Survey {
-  const [fields, goneKeys] = [new Map<string, Sample[]>(), [] as string[]];
+  const [fields, richest] = [new Map<string, Sample[]>(), new Map<string, Sample>()];
+  const [goneKeys, kinds] = [new Set<string>(), new Map<string, Set<Scalar>>()];
   let [done, goneCount, hasMoreFields] = [0, 0, false];
   for (const { key, value: bytes } of listRows(stored, toCollectionPrefix(name))) {
     onChecked(name, done++);
     const next = isRemoved ? undefined : proposed.state.get(key);
     if (next !== undefined && equalBytes(bytes, next)) continue;
-    if (next === undefined && goneCount++ < ENTRIES_MAX) goneKeys.push(key);
+    if (next === undefined && goneCount++ < ENTRIES_MAX) goneKeys.add(key);
     const [before, after] = [decodeJson(bytes), next && decodeJson(next)];
     const gains = listValuesOnlyIn(after, before).next().done === false;
     const fate = next === undefined ? "gone with its entry" : gains ? "converted" : "dropped";
     for (const [path, value] of listValuesOnlyIn(before, after)) {
       const field = path.map((part) => (typeof part === "number" ? "*" : part)).join(".");
-      if (!fields.has(field) && fields.size === FIELDS_MAX) hasMoreFields = true;
-      else {
-        const samples = fields.getOrInsert(field, []);
-        const alike = samples.filter((each) => each.fate === fate);
-        if (alike.length < VALUES_MAX && alike.every((each) => each.value !== value))
-          samples.push({ key, path, value, fate });
+      if (!fields.has(field) && fields.size === FIELDS_MAX) {
+        hasMoreFields = true;
+        continue;
       }
+      const [sample, samples] = [{ key, path, value, fate } as const, fields.getOrInsert(field, [])];
+      const alike = samples.filter((each) => each.fate === fate);
+      if (alike.length < VALUES_MAX && alike.every((each) => each.value !== value)) samples.push(sample);
+      else if (rankRichness(sample) > rankRichness(richest.get(field) ?? (alike[0] as Sample)))
+        richest.set(field, sample);
+      const seen = kinds.getOrInsertComputed(field, () => new Set());
+      if (next === undefined && seen.size < KINDS_MAX && seen.size < seen.add(value).size) goneKeys.add(key);
     }
   }
-  return { goneCount, goneKeys, fields, hasMoreFields };
+  for (const [field, sample] of richest) fields.get(field)?.push(sample);
+  return { goneCount, goneKeys: [...goneKeys], fields, hasMoreFields };
 }
 
-/** Yields the texts, numbers and booleans within a value that another value does not have in the same place. */
-function* listValuesOnlyIn(value: unknown, other: unknown, path: Path = []): Generator<[Path, Scalar], void> {
-  if (value === other || value === null || value === undefined) return;
-  if (typeof value !== "object") return yield [path, value as Scalar];
-  const fields = typeof other === "object" ? (other as Record<string | number, unknown> | null) : null;
-  for (const [name, inner] of Array.isArray(value) ? value.entries() : Object.entries(value))
-    if (inner !== fields?.[name]) yield* listValuesOnlyIn(inner, fields?.[name], [...path, name]);
+/** Ranks a value by how likely a conversion cuts it short: first by its place in lists, and then by its length. */
+function rankRichness({ path, value }: Sample): number {
+  const place = path.reduce<number>((sum, part) => (typeof part === "number" ? sum + part : sum), 0);
+  return place + 1 - 1 / (1 + String(value).replaceAll("0", "").length);
 }
 
 /**
@@ -143,21 +151,25 @@ function findLostValue(samples: readonly Sample[], leavesTrace: (sample: Sample)
   return hasTrace ? undefined : first;
 }
 
-/** Lists the entry with a similar value in the sample's place, and without any. */
-function listVariants({ key, path, value }: Sample, { stored }: Migration): Uint8Array[] {
-  const similar =
-    typeof value === "string"
-      ? value.slice(0, -1) + (value.endsWith("1") ? "2" : "1")
-      : typeof value === "number"
-        ? value + 1
-        : !value;
-  return [similar, undefined].map((other) => {
-    const root: Record<string | number, unknown> = { entry: decodeJson(stored.get(key) as Uint8Array) };
-    const names = ["entry", ...path];
-    const parent = names.slice(0, -1).reduce((each, name) => each[name] as typeof root, root);
-    parent[names.at(-1) as string] = other;
-    return utf8(JSON.stringify(root["entry"] ?? null));
-  });
+/** Whether the migration ends differently with a similar value in the sample's place, or without any. */
+function leavesTrace({ key, path }: Sample, probe: MigrationProbe, stored: StateView, isExpected: boolean): boolean {
+  const variants = [changeEnd, changeStart, () => undefined];
+  return probe.dependsOn(
+    key,
+    variants.map((each) => replaceAt(stored.get(key) as Uint8Array, path, each)),
+    isExpected,
+  );
+}
+
+/** Whether the migration reads the start of a value but not its end, or the start of its list but not this element. */
+function isCutShort({ key, path }: Sample, probe: MigrationProbe, stored: StateView): boolean {
+  const reads = (place: Path, replace: (old: never) => unknown): boolean =>
+    probe.dependsDirectlyOn(key, [replaceAt(stored.get(key) as Uint8Array, place, replace)]);
+  if (reads(path, changeEnd)) return false;
+  if (reads(path, changeStart)) return true;
+  const at = path.findLastIndex((part) => typeof part === "number" && part > 0);
+  const readsFrom = (index: number) => reads(path.slice(0, at), (list: unknown[]) => list.slice(0, index));
+  return at >= 0 && !readsFrom(path[at] as number) && readsFrom(0);
 }
 
 function formatKey(key: string): string {

@@ -40,6 +40,8 @@ export class MigrationProbe {
   #isIndirect = false;
   /** Whether a value counts as carried over only because no probe on the whole state was left. */
   hasAssumed = false;
+  /** The collections that end differently without one of the probed entries. */
+  readonly destinations = new Set<string>();
 
   constructor(setting: ProbeSetting) {
     this.#setting = setting;
@@ -53,22 +55,35 @@ export class MigrationProbe {
    * @param isExpected whether the loss is declared, which saves its confirmation
    */
   dependsOn(key: string, variants: readonly (Uint8Array | undefined)[], isExpected: boolean): boolean {
+    if (this.dependsDirectlyOn(key, variants)) return true;
+    // A generator may reach the entry from another one, or through an index.
+    if (isExpected) return false;
+    if (this.#wholeProbesLeft-- <= 0) return (this.hasAssumed = this.#isIndirect);
+    const { stored } = this.#setting;
+    this.#wholeOutcome ??= this.#migrate(stored, key, stored.get(key));
+    const isCarried = this.#differs(this.#wholeOutcome, stored, key, variants);
+    this.#isIndirect ||= isCarried;
+    return isCarried;
+  }
+
+  /** Probes a state in which loops find only this entry. That is enough for nearly all migrations, and takes no time. */
+  dependsDirectlyOn(key: string, variants: readonly (Uint8Array | undefined)[]): boolean {
     const { stored } = this.#setting;
     const value = stored.get(key) as Uint8Array;
-    const differs = (base: StateView, usual: Outcome) =>
-      variants.some((variant) => !haveSameEntries(usual, this.#migrate(base, key, variant)));
-    // A state in which loops find only this entry is enough for nearly all migrations, and takes no time.
     const alone: StateView = {
       get: (each) => stored.get(each),
       range: (start, end) => (start <= key && (end === undefined || key < end) ? [{ key, value }] : []),
     };
-    if (differs(alone, this.#migrate(alone, key, value))) return true;
-    // A generator may reach the entry from another one, or through an index.
-    if (isExpected) return false;
-    if (this.#wholeProbesLeft-- <= 0) return (this.hasAssumed = this.#isIndirect);
-    const isCarried = differs(stored, (this.#wholeOutcome ??= this.#migrate(stored, key, value)));
-    this.#isIndirect ||= isCarried;
-    return isCarried;
+    return this.#differs(this.#migrate(alone, key, value), alone, key, variants);
+  }
+
+  #differs(usual: Outcome, base: StateView, key: string, variants: readonly (Uint8Array | undefined)[]): boolean {
+    return variants.some((variant) => {
+      const outcome = this.#migrate(base, key, variant);
+      const places = listDifferences(usual, outcome);
+      if (variant === undefined) for (const place of places) this.destinations.add(toCollectionName(place));
+      return places.length > 0 || usual.hasThrown !== outcome.hasThrown;
+    });
   }
 
   #migrate(base: StateView, key: string, value: Uint8Array | undefined): Outcome {
@@ -80,7 +95,7 @@ export class MigrationProbe {
     else state.put(key, value);
     const written = new Set<string>();
     const note = (place: string): string => {
-      if (isEntryKey(place) && !ignored.has(place.slice(0, place.indexOf("\0")))) written.add(place);
+      if (isEntryKey(place) && !ignored.has(toCollectionName(place))) written.add(place);
       return place;
     };
     const access: StateAccess = {
@@ -106,11 +121,15 @@ export class MigrationProbe {
   }
 }
 
-/** The order of an entry's fields makes no difference. */
-function haveSameEntries(one: Outcome, other: Outcome): boolean {
+function toCollectionName(key: string): string {
+  return key.slice(0, key.indexOf("\0"));
+}
+
+/** Lists the state keys of the entries that differ. The order of an entry's fields makes no difference. */
+function listDifferences(one: Outcome, other: Outcome): string[] {
   const isSame = (key: string): boolean => {
     const [a, b] = [one.state.get(key), other.state.get(key)];
     return a && b ? equalBytes(a, b) || isDeepStrictEqual(decodeJson(a), decodeJson(b)) : a === b;
   };
-  return one.hasThrown === other.hasThrown && one.written.union(other.written).values().every(isSame);
+  return [...one.written.union(other.written)].filter((key) => !isSame(key));
 }

@@ -29,7 +29,7 @@ const makePayee = (id: number) => ({
   iban: `DE${id}`,
   euros: id,
   kind: id % 2 === 0 ? "silver" : "gold",
-  isBarred: false,
+  isBarred: id === 25,
   address: { street: `road ${id}`, city: `town ${id}` },
   lines: [{ cents: id, note: "n" }],
   remark: null,
@@ -72,6 +72,63 @@ describe.each([
   });
 });
 
+describe("Among ten plain values and a rare one, a conversion", () => {
+  const DAY_MS = 86_400_000;
+  const toDay = (time: number) => Math.floor(time / DAY_MS);
+  const splitName = (name: string) => ({ first: name.split(" ")[0], last: name.split(" ")[1] });
+
+  test.each<[string, unknown, unknown, (value: never) => unknown, string | undefined]>([
+    ["rounds cents away", 7, 7.25, Math.round, "v"],
+    ["turns euros into cents", 7.25, 0.1 + 0.2, (euros: number) => Math.round(100 * euros), undefined],
+    ["cuts a time to its day", 20_001 * DAY_MS, 20_001 * DAY_MS + 3_600_123, toDay, "v"],
+    [
+      "turns whole seconds into their number",
+      1_700_000_000_000,
+      1_700_000_123_000,
+      (ms: number) => Math.floor(ms / 1000),
+      undefined,
+    ],
+    ["turns midnights into days", 20_001 * DAY_MS, 20_123 * DAY_MS, toDay, undefined],
+    ["cuts a written time off", "2026-01-05T00:00Z", "2026-01-05T10:30Z", (time: string) => time.slice(0, 10), "v"],
+    [
+      "cuts a written midnight off",
+      "2026-01-05T00:00Z",
+      "2026-11-25T00:00Z",
+      (time: string) => time.slice(0, 10),
+      undefined,
+    ],
+    ["forgets a third name", "Ann Berg", "Anna Maria Berg", splitName, "v"],
+    ["splits two names", "Ann Berg", "Annabel Berger", splitName, undefined],
+    ["keeps only the first of a list", ["a"], ["a", "b"], (tags: string[]) => tags[0], "v.*"],
+    ["turns a list into flags", ["a"], ["a", "b"], (tags: string[]) => tags.map((tag) => tag === "a"), undefined],
+  ])("that %s", (_, plain, rare, convert, lost) => {
+    const define = () => application("books", { rows: collection<{ v: unknown }>() });
+    const first = define().genesis(z.null(), (_state, { rows }) => {
+      for (let id = 0; id <= 10; id++) rows.set(`${100 + id}`, { v: id < 10 ? plain : rare });
+    });
+    const changes = { rows: ({ v }) => ({ w: convert(v) }) };
+    const tryWith = (options: object) =>
+      tryCode(first, define().upgradeFrom(first, changes, options), foundState(first));
+    expectLosses(tryWith, lost ? [`fields rows.${lost}`] : []);
+  });
+});
+
+test("Moving a set loses nothing", () => {
+  const first = application("books", { barred: collection<true>() }).genesis(z.null(), (_, { barred }) =>
+    barred.set("a", true),
+  );
+  const next = application("books", { bans: collection<number>() }).upgradeFrom(
+    first,
+    { barred: "removed" },
+    {
+      *migrate({ barred, bans }) {
+        for (const key of barred.keys()) yield bans.set(key, 0);
+      },
+    },
+  );
+  expect(listLosses(tryCode(first, next, foundState(first)))).toEqual([]);
+});
+
 describe("A generator", () => {
   type State = Record<"payees" | "partners", Collection<Payee>> & { totals: Collection<object> };
   const moveEach =
@@ -98,6 +155,24 @@ describe("A generator", () => {
     ["deletes the entries", moveEach(() => undefined), ["entries payees"]],
     ["drops the last entry", moveEach((key, payee) => (key === "129" ? undefined : [key, payee])), ["entries payees"]],
     ["gives two entries one key", moveEach((key, payee) => [key.replace("129", "128"), payee]), ["entries payees"]],
+    [
+      "gives two entries one key, and adds an entry elsewhere",
+      (state) => {
+        moveEach((key, payee) => [key.replace("129", "128"), payee])(state);
+        state.totals.set("new", {});
+      },
+      ["entries payees"],
+    ],
+    [
+      "splits each entry in two, but forgets a rare kind",
+      ({ payees, partners }) => {
+        for (const [key, payee] of payees.entries()) {
+          if (!payee.isBarred) for (const part of "ab") partners.set(key + part, payee);
+          payees.delete(key);
+        }
+      },
+      ["entries payees"],
+    ],
     ["forgets a field", moveEach((key, { iban: _iban, ...rest }) => [key, rest]), ["fields payees.iban"]],
   ])("that %s", (_, run, lost) => {
     const first = defineBooks(30);
