@@ -7,12 +7,11 @@ import { application, collection, fail } from "../../../src/application/index.ts
 import { encodePayload } from "../../../src/application/json.ts";
 import { Cluster } from "../../../tools/sim/scenarios/cluster.ts";
 
-const door = () =>
+const door = (entering: z.ZodType = z.object({})) =>
   application("door", { flags: collection<true>() })
     .operation("lock", z.object({}), (_, { flags }) => flags.set("locked", true))
-    .operation("enter", z.object({}), () => undefined);
+    .operation("enter", entering, () => undefined);
 const guarded = door()
-  .strict()
   .admit(() => {
     checks++;
   })
@@ -30,13 +29,13 @@ const FOLLOWER = 4;
 const EXPIRED_MS = 65_000;
 
 describe.each(["raft", "vsr", "bft"] as const)("%s", (engine) => {
-  /** @param laxNode the node that checks nothing, as an earlier release does */
+  /** @param laxNode the node that checks nothing */
   function open(laxNode?: number) {
     let next: object = {};
     let starting = 0;
     closesAt = Number.POSITIVE_INFINITY;
     const tested = {
-      application: () => (starting === laxNode ? door() : guarded),
+      application: () => (starting === laxNode ? door(z.any()) : guarded),
       initialState: null,
       next: () => ({ payload: encodePayload(next), author: 0 }),
       invariant: () => undefined,
