@@ -69,7 +69,7 @@ const checkedCallsSchema = z.object({
   ending: misfitsSchema
     .optional()
     .describe(
-      "accepted calls that would fail, because the code would run them with another input, or runs out of their steps; only a few of each operation are run",
+      "accepted calls that would fail, because the code would run them with another input, or because they newly fail in a dry run; the runs of an operation stop after a few failures",
     ),
   changed: misfitsSchema
     .optional()

@@ -149,7 +149,7 @@ function listUnchecked(node: string, trial: UpgradeTrial): string[] {
     ...entryCheck.unchecked.map((what) => `Not checked: ${what}.`),
     !waitingWorkCheck.steps &&
       !doubtsCodeInForce &&
-      `Not checked by ${node}: the steps of the waiting calls, because a migration is under way, or calls are overdue.`,
+      `Not checked by ${node}: the steps and the success of the waiting calls, because a migration is under way, or calls are overdue.`,
     failedCalls &&
       failedCalls.checked < failedCalls.count &&
       `Not checked: ${failedCalls.count - failedCalls.checked} of the failed calls and jobs.`,

@@ -47,8 +47,18 @@ export function listJobParts(parts: Parts): Map<string, DefinedJob> {
   return new Map(Object.entries(parts).filter((each): each is [string, DefinedJob] => each[1].kind === "job"));
 }
 
+/** The query by which the trial of an upgrade converts a list of {@link StoredTotal}. */
+export const TOTAL_QUERY = "cairn.totals";
+
+export type StoredTotal = Pick<JobRecord, "name" | "version" | "total">;
+
+export function answerTotalQuery(parts: Parts, stored: StoredTotal): { readonly total: unknown } {
+  const job = findJob(parts, stored.name);
+  return { total: job ? convertTotal(job, stored) : stored.total };
+}
+
 /** Migrates a job's stored running total to the current version of the job. */
-export function convertTotal(job: DefinedJob, record: JobRecord): unknown {
+export function convertTotal(job: DefinedJob, record: StoredTotal): unknown {
   if (job.owner.version <= record.version) return record.total;
   const earlier = job.findEarlier();
   const total = earlier === undefined ? record.total : convertTotal(earlier, record);

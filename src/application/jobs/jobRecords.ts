@@ -49,6 +49,8 @@ export interface JobRecord extends JobName {
    * Cursor in the list of entries that moved within the index during the job. Absent until the main scan has finished.
    */
   movedCursor?: string | undefined;
+  /** Whether a migration has deleted or moved entries of its collection since it began (`lostPlaces.ts`). */
+  readonly hasLostPlace?: true;
 }
 
 /** Identifies the stored set of entries that a job has visited. */

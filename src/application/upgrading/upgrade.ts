@@ -8,10 +8,11 @@ import { isNewlyRemoved, recordHistoryBreaks } from "../history/historyBounds.ts
 import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VersionedCollection } from "../history/versionedCollection.ts";
 import { deleteIndexes, VERSION_KEY } from "../indexes.ts";
+import { watchJobPlaces } from "../jobs/lostPlaces.ts";
 import type { Key } from "../key.ts";
 import { getIndexDefinitions, type Parts } from "../parts.ts";
 import { callWithFixedClock } from "../running/fixedClock.ts";
-import { adaptLibraryToRules } from "../libraryMode.ts";
+import { adaptLibraryToRules, library } from "../libraryMode.ts";
 import { hasSameIndexRows } from "./indexComparison.ts";
 
 export type MigrationSteps = Generator<void, void, undefined>;
@@ -67,13 +68,16 @@ export function* migrateInOneStep(
   // Do not record changes for newly versioned collections: their history starts from the migrated entries.
   const recorder = new HistoryRecorder(place && { ...place, version });
   const begun = listNewlyVersionedCollections(upgrade);
-  const migrated = upgrade.makeState(state, rules, (name) => (begun.includes(name) ? undefined : recorder), remade);
   // Trusted code shares its library with the queries that run between the steps.
   adaptLibraryToRules(rules);
+  const jobPlaces = library.followsRules9 && upgrade.converters === undefined ? watchJobPlaces(state) : undefined;
+  const findRecorder = (name: string) => (begun.includes(name) ? undefined : recorder);
+  const migrated = upgrade.makeState(jobPlaces?.access ?? state, rules, findRecorder, remade);
   for (const _ of runMigrationSteps(upgrade.migrate?.(migrated as never))) {
     yield;
     adaptLibraryToRules(rules);
   }
+  jobPlaces?.markJobs();
   for (const [name, each] of Object.entries(migrated))
     if (each instanceof VersionedCollection && before[name] === parts[name]) each.noteIfSpared(version);
   for (const name of begun) {

@@ -1,4 +1,4 @@
-/** Finds repeating calls whose waiting run is later than the code of an upgrade would have scheduled it. */
+/** Finds repeating calls that the code of an upgrade repeats sooner than their waiting run, or not at all. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application, ExecutionContext, Scheduler } from "../../../chain/execution/application.ts";
 import { toRunningCall, type WaitingCall } from "../../../chain/execution/schedule.ts";
@@ -16,14 +16,21 @@ interface Code {
 }
 
 /** Tries the latest call of each operation. @param calls waiting calls in the order of their queues */
-export function listLateRepetitions(calls: Iterable<WaitingCall>, upgrade: Upgrade): LateRepetition[] {
+export function compareRepetitions(
+  calls: Iterable<WaitingCall>,
+  upgrade: Upgrade,
+): { readonly late: LateRepetition[]; readonly ending: WaitingCall[] } {
   const latest = new Map<string, WaitingCall>();
   for (const call of calls) if (call.kind === "flexible") latest.set(call.payload.split(":", 1).join(), call);
-  return [...latest.values()].flatMap((call) => {
+  const [late, ending] = [[] as LateRepetition[], [] as WaitingCall[]];
+  for (const call of latest.values()) {
     const { key, plannedAt } = toRunningCall(call);
     const next = findNextTime(call, upgrade.to, upgrade);
-    return next < plannedAt && next < findNextTime(call, upgrade.from, upgrade) ? { key, scheduledFor: plannedAt } : [];
-  });
+    const findEarlier = () => findNextTime(call, upgrade.from, upgrade);
+    if (next < plannedAt && next < findEarlier()) late.push({ key, scheduledFor: plannedAt });
+    if (!Number.isFinite(next) && Number.isFinite(findEarlier())) ending.push(call);
+  }
+  return { late, ending };
 }
 
 export function describeLateRepetition({ key, scheduledFor }: LateRepetition): string {

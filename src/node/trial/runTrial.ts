@@ -23,19 +23,21 @@ import { findRuntimeChange } from "../../runtime/isolation/runtimeChange.ts";
 import { getErrorMessage } from "../../system/systemError.ts";
 import { checkEntries } from "../../storage/entries/entryCheck.ts";
 import { describeMisfit } from "../../storage/entries/entryQueries.ts";
-import { listLateRepetitions } from "./lateRepetitions.ts";
+import { runWaitingCalls } from "./callRuns.ts";
+import { compareRepetitions } from "./lateRepetitions.ts";
 import { LossList } from "./losses.ts";
 import { findLostData } from "./lostData.ts";
+import { findLostJobs } from "./lostJobs.ts";
 import { findLostRoles } from "./lostRoles.ts";
 import { runBackgroundMigration } from "./migrationTrial.ts";
 import { describeMisfits, MisfitList } from "../../storage/entries/misfits.ts";
 import {
+  addEndingRepetitions,
   checkApprovalRequests,
   checkRequestInputs,
   checkScheduledCalls,
   listWaitingCalls,
 } from "./pendingWorkChecks.ts";
-import { findCallsOutOfSteps } from "./stepChecks.ts";
 import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
 import { listStrandedHistories } from "./strandedHistories.ts";
 import { TrialChain } from "./trialChain.ts";
@@ -144,7 +146,7 @@ export function runTrial(
   const from = findActiveVersion(stored, getVersionsInForce(setsBefore, versions, stored).application);
   const { application: version, rules } = tried;
   const context = { height: applicationHeight + height + 1, time, now: time, version, rules };
-  const lateRepetitions = listLateRepetitions(listWaitingCalls(stored), {
+  const { late: lateRepetitions, ending: endingRepetitions } = compareRepetitions(listWaitingCalls(stored), {
     ...context,
     producers: configuration,
     from: { load: loadInForce, version: from },
@@ -222,7 +224,16 @@ export function runTrial(
   const requestInputs = checkRequestInputs(comparison);
   const codes = { application, chain, loadInForce: tryLoadInForce, continueWith, onProgress: reportProgress };
   const hasCalls = supportsScheduledCalls(application, decided.rules);
-  const outOfSteps = hasCalls ? findCallsOutOfSteps(stored, codes) : new Map<string, string>();
+  const runs = hasCalls ? runWaitingCalls(stored, codes) : { failures: undefined, untried: 0 };
+  const calls = hasCalls && checkScheduledCalls(comparison, runs?.failures);
+  addEndingRepetitions(endingRepetitions, comparison);
+  if (hasCalls && from < version) unchecked.push(...findLostJobs(comparison, from, report.collections));
+  if (runs?.untried)
+    unchecked.push(
+      `whether ${runs.untried} of the waiting calls still succeed. The others have used up the trial's steps`,
+    );
+  if (requestInputs && report.collections.some(({ deleted }) => deleted > 0))
+    unchecked.push("whether the waiting requests need entries that the migration moves or deletes");
   const doubtsCodeInForce = tryLoadInForce() === undefined || mayBeEdited?.() === true;
   const found = {
     ...report,
@@ -230,8 +241,8 @@ export function runTrial(
     entryCheck: { ...entryCheck, unchecked },
     ...(changedEntries.length > 0 && { changedEntries }),
     ...(doubtsCodeInForce && { doubtsCodeInForce }),
-    waitingWorkCheck: { steps: !doubtsCodeInForce && outOfSteps !== undefined },
-    ...(hasCalls && checkScheduledCalls(comparison, outOfSteps)),
+    waitingWorkCheck: { steps: !doubtsCodeInForce && runs !== undefined },
+    ...calls,
     ...(requests && { requests }),
     ...(requestInputs && { requestInputs }),
     losses: losses.found,
