@@ -39,7 +39,7 @@ import {
   listWaitingCalls,
 } from "./pendingWorkChecks.ts";
 import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
-import { listStrandedHistories } from "./strandedHistories.ts";
+import { findLostHistories } from "./strandedHistories.ts";
 import { TrialChain } from "./trialChain.ts";
 import type { CollectionChange, TrialState } from "./trialState.ts";
 
@@ -207,9 +207,7 @@ export function runTrial(
       return stored.range(...bounds);
     },
   };
-  if (from < version)
-    for (const { collection, why } of listStrandedHistories(proposed, paged, findInForce))
-      losses.add("history", collection, `the history of ${collection}: ${why}`);
+  if (from < version) unchecked.push(...findLostHistories(proposed, paged, findInForce, from, losses));
   findLostRoles(proposed, findInForce(), losses);
   const comparison = {
     proposed,

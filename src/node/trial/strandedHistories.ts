@@ -1,13 +1,11 @@
 /** Finds the histories whose stored versions could be read before an upgrade, and cannot be read after it. */
-import { z } from "zod";
 import type { StateView } from "../../../chain/execution/application.ts";
-import { NodeFault } from "../../../chain/nodeFault.ts";
 import { toCollectionPrefix } from "../../application/collection.ts";
 import { readHistoryStart, toHistoryPrefixes } from "../../application/history/entryVersions.ts";
-import { HISTORY_QUERY } from "../../application/history/versionedCollection.ts";
-import { decodeKey, isEncodedKey } from "../../application/key.ts";
-import { getErrorMessage } from "../../system/systemError.ts";
-import { ask, describeMisfit, listEntryKeys, listRows, type Subject } from "../../storage/entries/entryQueries.ts";
+import { isEncodedKey } from "../../application/key.ts";
+import { describeMisfit, listEntryKeys, listRows, type Subject } from "../../storage/entries/entryQueries.ts";
+import type { LossList } from "./losses.ts";
+import { PastValueSurvey, type ReadVersion, readVersions } from "./pastValues.ts";
 
 export interface StrandedHistory {
   readonly collection: string;
@@ -15,14 +13,30 @@ export interface StrandedHistory {
   readonly why: string;
 }
 
+/** Adds the stranded histories, and the fields that only a history loses, to a list. @returns what was not checked */
+export function findLostHistories(
+  proposed: Subject,
+  stored: StateView,
+  findInForce: () => Subject | undefined,
+  from: number,
+  losses: LossList,
+): string[] {
+  const survey = new PastValueSurvey(proposed, findInForce(), from);
+  for (const { collection, why } of listStrandedHistories(proposed, stored, findInForce, survey))
+    losses.add("history", collection, `the history of ${collection}: ${why}`);
+  return survey.findLosses(losses);
+}
+
 /**
  * @param proposed the new code, with the state after its migration has ended
  * @param stored the state before the upgrade
+ * @param survey gets the versions that are read
  */
 export function listStrandedHistories(
   proposed: Subject,
   stored: StateView,
   findInForce: () => Subject | undefined,
+  survey?: PastValueSurvey,
 ): StrandedHistory[] {
   const inForce = findInForce();
   const described = proposed.application.describe?.(proposed.context.version);
@@ -36,7 +50,7 @@ export function listStrandedHistories(
     if (before?.restartedBy !== after?.restartedBy || movesEntries(collection, stored, proposed.state))
       return "its entries get new keys, under which they have no past. Keep the keys and add an index, or add entries that are really new in setUp";
     const mayChangeForm = described?.conversions?.some(({ collections }) => collections.includes(collection));
-    return mayChangeForm === false ? undefined : findLostValue(collection, stored, proposed, inForce);
+    return mayChangeForm === false ? undefined : findLostValue(collection, stored, proposed, inForce, survey);
   };
   return (described?.versioned ?? []).flatMap((collection) => {
     const why = explain(collection);
@@ -65,11 +79,14 @@ function findLostValue(
   stored: StateView,
   proposed: Subject,
   inForce: Subject | undefined,
+  survey: PastValueSurvey | undefined,
 ): string | undefined {
   for (const key of listVersionedKeys(stored, collection)) {
-    const unreadable = listUnconverted(proposed, collection, key);
+    const versions = readVersions(proposed, collection, key);
+    survey?.add(collection, key, versions);
+    const unreadable = listUnconverted(versions);
     if (unreadable.size === 0) continue;
-    const known = inForce && listUnconverted(inForce, collection, key);
+    const known = inForce && listUnconverted(readVersions(inForce, collection, key));
     const lost = unreadable.entries().find(([number]) => known?.has(number) !== true);
     if (lost === undefined) continue;
     const problem = `has an earlier value that cannot be read: ${lost[1].replace("its nextVersion", "the upgrade")}`;
@@ -78,23 +95,9 @@ function findLostValue(
   return undefined;
 }
 
-const pageSchema = z.object({
-  versions: z.array(z.object({ number: z.int(), unconverted: z.string().optional() })),
-});
-
-/** Returns why versions of an entry cannot be converted, by their numbers. A query that fails has the number 0. */
-function listUnconverted(subject: Subject, collection: string, key: string): Map<number, string> {
-  const reasons = new Map<number, string>();
-  try {
-    for (let before = Number.MAX_SAFE_INTEGER; before > 1;) {
-      const answer = ask(subject, HISTORY_QUERY, { collection, key: decodeKey(key), before });
-      const versions = pageSchema.safeParse(answer).data?.versions ?? [];
-      for (const { number, unconverted } of versions) if (unconverted !== undefined) reasons.set(number, unconverted);
-      before = Math.min(before - 1, versions.at(-1)?.number ?? 0);
-    }
-  } catch (error) {
-    if (error instanceof NodeFault) throw error;
-    reasons.set(0, getErrorMessage(error));
-  }
-  return reasons;
+/** Returns why versions of an entry cannot be converted, by their numbers. */
+function listUnconverted(versions: readonly ReadVersion[]): Map<number, string> {
+  return new Map(
+    versions.flatMap(({ number, unconverted }) => (unconverted === undefined ? [] : [[number, unconverted]])),
+  );
 }

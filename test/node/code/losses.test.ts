@@ -4,7 +4,14 @@ import { z } from "zod";
 import * as v1 from "../../../src/accounts/v1/index.ts";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
-import { application, type Collection, collection, fail, onlyScheduled } from "../../../src/application/index.ts";
+import {
+  anybody,
+  application,
+  type Collection,
+  collection,
+  fail,
+  onlyScheduled,
+} from "../../../src/application/index.ts";
 import { describeRefusingFindings } from "../../../src/cli/producers/formatUpgradeTrials.ts";
 import { listTrialFindings } from "../../../src/governance/trialFindings.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
@@ -212,6 +219,53 @@ test("A rename of a versioned collection loses its history", () => {
       },
     );
   expectLosses((options) => tryCode(first, define(options), foundState(first)), ["history assets"]);
+});
+
+describe.each([
+  ["in one step", 2],
+  ["in the background", 510],
+])("The earlier values of entries that are converted %s", (_, entries) => {
+  type Price = { cents: number; memo?: string };
+  const define = () => application("books", { prices: collection<Price>().versioned() });
+  const first = define()
+    .genesis(z.null(), (_input, { prices }) => {
+      for (let id = 0; id < entries; id++) prices.set(`${id}`, { cents: 125, ...(id === 1 && { memo: "old" }) });
+    })
+    .operation("raise", z.object({}), anybody, (_input, { prices }) => prices.set("1", { cents: 250 }));
+  const runFirst = () => {
+    const chain = testChain(first, { trusted: true });
+    chain.as("ann").raise({});
+    return chain;
+  };
+  const upgrade = (previous: object, changes: object, options: object) =>
+    define().upgradeFrom(previous as never, changes as never, options as never);
+  const rename = ({ cents, ...rest }: Price) => ({ ...rest, net: cents });
+  const forgetMemo = ({ cents }: Price) => ({ net: cents });
+  function* migrate({ prices }: { prices: Collection<object> }) {
+    for (const [id, price] of prices.entries()) yield prices.set(id, rename(price as Price));
+  }
+
+  test.each<[string, unknown, object, string[]]>([
+    ["a converter renames a field", rename, {}, []],
+    ["a converter drops a field that only they have", forgetMemo, {}, ["fields prices.memo"]],
+    ["the option history renames a field", "migrated", { migrate, history: { prices: rename } }, []],
+    [
+      "the option history gives a constant",
+      "migrated",
+      { migrate, history: { prices: () => ({ net: 0 }) } },
+      ["fields prices.cents", "fields prices.memo"],
+    ],
+  ])("are checked if %s", (_title, prices, given, lost) => {
+    expectLosses((options) => tryCode(first, upgrade(first, { prices }, { ...given, ...options }), runFirst()), lost);
+  });
+
+  test("may lose a field if the history is declared lost, and lose it only once", () => {
+    const second = upgrade(first, { prices: forgetMemo }, { loses: { history: ["prices"] } });
+    const trial = tryCode(first, second, runFirst());
+    expect([listFindings("harm", trial), listLosses(trial)]).toEqual([[], ["history prices"]]);
+    const third = upgrade(second, { prices: ({ net }: { net: number }) => ({ gross: 2 * net }) }, {});
+    expectLosses(() => tryCode(second, third, runFirst().upgrade(second)), []);
+  });
 });
 
 test("A declaration covers the fields within its own, and only the upgrade to its version", () => {
