@@ -13,8 +13,15 @@ import { openInstalledCode } from "../directory/findApplication.ts";
 import { Failure } from "../system/failure.ts";
 import { toPrintable } from "../system/displayText.ts";
 import { type DifferenceSummary, diffUpgradeFiles, summarizeDifference } from "./packedDifference.ts";
-import { compareSources, listsWholeType, type SourceComparison } from "./sourceComparison.ts";
-import { UNTRIED_HINT } from "./safetyConcern.ts";
+import {
+  compareSources,
+  listComparedEvents,
+  listsEvent,
+  listsWholeType,
+  type Mistake,
+  type SourceComparison,
+} from "./sourceComparison.ts";
+import { STRICT_HINT, UNTRIED_HINT } from "./safetyConcern.ts";
 
 export const NAME_KINDS = ["operations", "queries", "collections"] as const;
 type NameKind = (typeof NAME_KINDS)[number];
@@ -35,6 +42,8 @@ export type CodeChange = {
   readonly overridden?: readonly string[];
   /** The parts that could not be compared with the code in force, each with its reason. */
   readonly notCompared?: readonly string[];
+  /** The lines "Not checked", for which `--strict` refuses the code. */
+  readonly unchecked?: readonly string[];
 } & Partial<DifferenceSummary> & {
     readonly [Kind in NameKind]?: {
       readonly added: readonly string[];
@@ -46,23 +55,45 @@ export type CodeChange = {
 
 export interface ComparisonOptions {
   readonly force?: boolean | undefined;
+  readonly strict?: boolean | undefined;
   /** The version that serves after a failed migration. */
   readonly serving?: number | undefined;
   /** Version of the rules in force, if it is known. */
   readonly rules?: number | undefined;
+  /** Describes a version of the code in force. By default, the directory's copy does that, if it may run there. */
+  readonly describeInForce?: (version: number) => ApplicationDescription | undefined;
 }
 
-/**
- * Compares proposed code with the code in force, which `dir` should have. Throws a Failure for code that cannot work.
- * @param proposed the packed code; it is executed, so unsandboxed (trusted) code needs the operator's consent first
- * @param difference undefined if the code in force is unknown
- */
+type CodeDifference = Pick<ProducerDifference, "application" | "code">;
+
+/** Returns the change that {@link reviewCode} finds, and throws a Failure for mistakes that are not overridden. */
 export function computeCodeChange(
   dir: string,
   proposed: Packed,
-  difference: ProducerDifference | undefined,
-  { force = false, serving, rules = 1 }: ComparisonOptions = {},
+  difference: CodeDifference | undefined,
+  options: ComparisonOptions = {},
 ): CodeChange {
+  const { change, fatal, mistakes } = reviewCode(dir, proposed, difference, options);
+  const format = ({ problem, remedy }: Mistake): string => `${toPrintable(problem)}\n${remedy}`;
+  if (fatal !== undefined) throw new Failure("refused", `${toPrintable(fatal.problem)}. ${fatal.remedy}`);
+  const gaps = options.strict && change.unchecked ? [...change.unchecked, STRICT_HINT] : [];
+  const refusals = [...mistakes.map(format), ...gaps];
+  if (refusals.length > 0 && !options.force) throw new Failure("refused", [...refusals, UNTRIED_HINT].join("\n"));
+  return { ...change, ...(mistakes.length > 0 && { overridden: mistakes.map(({ problem }) => problem) }) };
+}
+
+/**
+ * Compares proposed code with the code in force, which `dir` should have. Throws a Failure for code that cannot run.
+ * @param proposed the packed code; it is executed, so unsandboxed (trusted) code needs the operator's consent first
+ * @param difference undefined if the code in force is unknown
+ * @returns the change, the mistakes that `--force` overrides, and one that it does not
+ */
+export function reviewCode(
+  dir: string,
+  proposed: Packed,
+  difference: CodeDifference | undefined,
+  { serving, rules = 1, describeInForce }: Omit<ComparisonOptions, "force" | "strict">,
+): { readonly change: CodeChange; readonly mistakes: readonly Mistake[]; readonly fatal: Mistake | undefined } {
   const { isIsolated: isolated, changesProducers, version } = proposed;
   const loaded = loadPackedApplication(proposed);
   const unfit = loaded.ok ? loaded.value.unfit : loaded.error;
@@ -76,37 +107,79 @@ export function computeCodeChange(
   const inForce = difference?.application?.from ?? version;
   const describe = (asked: number) => (loaded.ok ? loaded.value.describe?.(asked) : undefined);
   const after = describe(version);
-  const before = after && hash !== undefined ? describeCurrentCode(dir, proposed.name, hash, inForce) : undefined;
-  if (before && (isolated || inForce !== version))
-    requireNoUnmigratedIndexes(before, describe(inForce) ?? after ?? before, inForce);
+  const describeInstalled = (asked: number) =>
+    hash === undefined ? undefined : describeCurrentCode(dir, proposed.name, hash, asked);
+  const before = after && (describeInForce ?? describeInstalled)(inForce);
+  const fatal =
+    before && (isolated || inForce !== version)
+      ? findUnmigratedIndexes(before, describe(inForce) ?? after ?? before, inForce)
+      : undefined;
   const names = before && after && compareNames(before, after);
-  const { frozen, mistakes, warnings } = compareSources(current, proposed, names?.collections?.removed ?? [], serving);
-  if (mistakes.length > 0 && !force)
-    throw new Failure(
-      "refused",
-      [...mistakes.map(({ problem, remedy }) => `${toPrintable(problem)}\n${remedy}`), UNTRIED_HINT].join("\n"),
-    );
+  const { events } = before?.events && after?.events ? compareEvents(before.events, after.events) : {};
+  const removed = names?.collections?.removed ?? [];
+  const { frozen, mistakes, warnings } = compareSources(current, proposed, removed, serving, events?.added);
   const hasBegun = current?.version === version && version <= (serving ?? version);
   const migrationWarnings = hasBegun ? checkBegunMigration(current, proposed, before, after) : [];
   const keyWarnings = before && after && rules < CALL_RECORD_RULES ? checkKeys(before, after) : [];
   const allWarnings = [...(warnings ?? []), ...migrationWarnings, ...keyWarnings];
-  const overridden = mistakes.map(({ problem }) => problem);
-  const notCompared = listGaps(dir, { hash, file: current, description: before }, proposed, after);
+  const codeInForce = { hash, file: current, description: before };
+  const notCompared = listGaps(dir, codeInForce, proposed, after);
+  const unchecked =
+    after && hash !== proposed.code ? describeUncheckedEvents(codeInForce, proposed, after, serving) : [];
   if (hasBegun && version > 1 && migrationWarnings.length === 0)
     notCompared.push(
       `the functions that the migration to version ${version} imports. That migration does not run again`,
     );
-  return {
+  const change = {
     isolated,
     changesProducers,
     ...names,
-    ...(before?.events && after?.events && compareEvents(before.events, after.events)),
+    ...(events && { events }),
     ...(current && summarizeDifference(current, proposed)),
     ...(allWarnings.length > 0 && { warnings: allWarnings }),
     ...(frozen.length > 0 && { frozen }),
-    ...(overridden.length > 0 && { overridden }),
     ...(notCompared.length > 0 && { notCompared }),
+    ...(unchecked.length > 0 && { unchecked }),
   };
+  const hasServed = current !== undefined && current.version <= (serving ?? version);
+  const gone = hasServed && before ? listOwnEvents(before).filter((name) => events?.removed.includes(name)) : [];
+  // Later proposals are compared only with the file in force, so that file must know the form of every earlier event.
+  const forgotten = gone.filter(
+    (name) => !listsEvent(proposed, name) && (hasBegun || (hasServed && listsEvent(current, name))),
+  );
+  return { change, fatal, mistakes: [...mistakes, ...describeForgottenEvents(forgotten)] };
+}
+
+function describeForgottenEvents(names: readonly string[]): Mistake[] {
+  const problem = `no version declares the events ${names.join(", ")}, so later code could give their names to other data`;
+  const remedy =
+    "Keep the declarations, even if nothing emits them, or run cairn freeze before you remove them. " +
+    "If the chain has no such events, override with --force";
+  return names.length > 0 ? [{ problem, remedy }] : [];
+}
+
+/** Names the events that the chain may have emitted, and in whose data a change could go unnoticed. */
+function describeUncheckedEvents(
+  { file, description: before }: CodeInForce,
+  proposed: Packed,
+  after: ApplicationDescription,
+  serving: number | undefined,
+): string[] {
+  const compared = file ? listComparedEvents(file, proposed, serving) : [];
+  const names = listOwnEvents(after).filter((name) => {
+    const [old, next] = [before?.events?.[name], after.events?.[name]];
+    const isNew = before?.events !== undefined && old === undefined && !(file && listsEvent(file, name));
+    return !isNew && !compared.includes(name) && !(isDescribed(next) && isDeepStrictEqual(old, next));
+  });
+  if (names.length === 0) return [];
+  return [
+    `Not checked: the data of the events ${toPrintable(names.join(", "))}, whose earlier or new types cannot be read from the sources in whole.`,
+  ];
+}
+
+function listOwnEvents({ events = {}, collections = [] }: ApplicationDescription): string[] {
+  const ofLibraries = listLibraryEvents(collections);
+  return Object.keys(events).filter((name) => !ofLibraries.includes(name));
 }
 
 /**
@@ -211,14 +284,6 @@ function listGaps(
     listKept(kind).filter((name) => !isDescribed(before[kind][name]) || !isDescribed(after[kind][name])),
   );
   if (inputs.length > 0) gaps.push(`the inputs of ${inputs.join(", ")}, whose schemas give no JSON Schema`);
-  const [old, next] = [before.events ?? {}, after.events ?? {}];
-  const ofLibraries = listLibraryEvents(listKept("collections"));
-  const events = Object.keys(next).filter(
-    (name) =>
-      !ofLibraries.includes(name) && Object.hasOwn(old, name) && !(isDescribed(old[name]) && isDescribed(next[name])),
-  );
-  if (events.length > 0)
-    gaps.push(`the data of the events ${events.join(", ")}, whose declarations give no JSON Schema`);
   const histories = after.versioned?.map(toHistoryName) ?? [];
   // The trial checks the entries of a collection that has a schema.
   const skipped = [...histories, ...Object.keys(after.valueSchemas ?? {})];
@@ -231,30 +296,30 @@ function listGaps(
 }
 
 /**
- * Refuses code that adds indexes, or adds or removes `versioned()`, within the current application version, because no
+ * Finds code that adds indexes, or adds or removes `versioned()`, within the current application version, because no
  * migration would fill in the missing data.
  * @param after the proposed code's description of the current version
  */
-function requireNoUnmigratedIndexes(
+function findUnmigratedIndexes(
   before: ApplicationDescription,
   after: ApplicationDescription,
   version: number,
-): void {
+): Mistake | undefined {
   const remedy = `Declare the collections of version ${version} as they are on the chain`;
   const histories = new Set(before.versioned).symmetricDifference(new Set(after.versioned));
-  if (histories.size > 0) {
-    const gaps = `the history of ${toPrintable([...histories].join(", "))} would have gaps`;
-    throw new Failure(
-      "refused",
-      `${gaps}. ${remedy}. Run cairn freeze before you add versioned(), and never remove it`,
-    );
-  }
+  if (histories.size > 0)
+    return {
+      problem: `the history of ${[...histories].join(", ")} would have gaps`,
+      remedy: `${remedy}. Run cairn freeze before you add versioned(), and never remove it`,
+    };
   const unfilled = (after.indexes ?? []).filter(
     (name) => before.indexes?.includes(name) === false && before.collections?.includes(name.split(".")[0] ?? ""),
   );
-  if (unfilled.length === 0) return;
-  const lacking = `${toPrintable(unfilled.join(", "))} would lack the stored entries`;
-  throw new Failure("refused", `${lacking}. ${remedy}. Run cairn freeze before you add indexes or counted()`);
+  if (unfilled.length === 0) return undefined;
+  return {
+    problem: `${unfilled.join(", ")} would lack the stored entries`,
+    remedy: `${remedy}. Run cairn freeze before you add indexes or counted()`,
+  };
 }
 
 /** Returns the description of the code in force; undefined if this directory has no runnable copy of it. */

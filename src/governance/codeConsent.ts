@@ -44,6 +44,7 @@ export interface ConsentSteps<T> {
   /** The proposal's effect on the chain; absent if the code in force is unknown. */
   readonly difference?: ProducerDifference | undefined;
   readonly force?: boolean | undefined;
+  readonly strict?: boolean | undefined;
   /** The node that supplies the packed files which the signer's directory lacks. */
   readonly client?: CairnClient | undefined;
   readonly check: () => Promise<T>;
@@ -63,7 +64,7 @@ export interface ConsentSteps<T> {
 export async function withOperatorConsent<T extends object>(
   proposal: ProducerProposal,
   dirs: readonly string[],
-  { application, difference, force, client, check, showCodeChange, confirm }: ConsentSteps<T>,
+  { application, difference, force, strict, client, check, showCodeChange, confirm }: ConsentSteps<T>,
 ): Promise<T & { readonly codeChange?: CodeChange }> {
   const { code } = proposal;
   if (dirs.length === 0 && application !== undefined)
@@ -84,7 +85,7 @@ export async function withOperatorConsent<T extends object>(
   const added = dirs.filter((dir) => !readCode(dir, "installed", code).ok);
   const [first] = added;
   const shown = (): CodeChange => {
-    const change = computeCodeChange(own, packed, difference, { force, serving, rules: versions?.rules });
+    const change = computeCodeChange(own, packed, difference, { force, strict, serving, rules: versions?.rules });
     showCodeChange(change);
     return change;
   };

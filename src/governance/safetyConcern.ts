@@ -57,6 +57,8 @@ const SEVERITIES: Readonly<Record<Concern["code"], "fatal" | "unsafe" | "notice"
   CUT_OFF: "notice",
 };
 
+export const STRICT_HINT = "--strict refuses what was not checked.";
+
 /** Ends a refusal of code that comes before its trial. */
 export const UNTRIED_HINT = "The code has not been tried yet, and --force signs whatever its trial finds";
 

@@ -5,12 +5,17 @@ import { getFrozenVersion, readEvents, readTypes } from "../runtime/packing/revi
 import { isMembers, type StoredType, UNKNOWN } from "../runtime/packing/storedTypes.ts";
 import { diffFrozenCopy } from "./packedDifference.ts";
 
+export interface Mistake {
+  /** The text quotes names from the files, which are untrusted. */
+  readonly problem: string;
+  readonly remedy: string;
+}
+
 export interface SourceComparison {
   /** Whether each frozen version of the proposed file is known to equal the chain's code for that version. */
   readonly frozen: readonly { readonly version: number; readonly verified: boolean }[];
-  /** The problems quote names from the files, which are untrusted. */
-  readonly mistakes: readonly { readonly problem: string; readonly remedy: string }[];
-  /** The changes that the stored entries may or may not fit. They quote names, too. */
+  readonly mistakes: readonly Mistake[];
+  /** The changes that the stored entries may or may not fit. They quote untrusted names. */
   readonly warnings?: readonly string[];
 }
 
@@ -18,36 +23,35 @@ export interface SourceComparison {
  * Compares by the versions in the two files, because the chain can name a version that does not serve.
  * @param removed the collections that only the code in force has
  * @param serving the version that serves after a failed migration; the later ones have stored nothing
+ * @param addedEvents the events that only the proposed code has
  */
 export function compareSources(
   current: PackedContent | undefined,
   proposed: PackedContent,
   removed: readonly string[],
   serving = Number.POSITIVE_INFINITY,
+  addedEvents: readonly string[] = [],
 ): SourceComparison {
-  const mistakes: { problem: string; remedy: string }[] = [];
+  const mistakes: Mistake[] = [];
   const warnings: string[] = [];
-  const versions = [...new Set(proposed.modules.map(({ path }) => getFrozenVersion(path)))];
-  const frozen = versions
-    .filter((version) => version > 0 && version < proposed.version)
-    .map((version) => {
-      const differing = current && diffFrozenCopy(current, proposed, version);
-      if (current === undefined || differing === undefined) return { version, verified: false };
-      const { changed, isCertain } = compareTypes(current, proposed, version);
-      const problem = `the frozen copy of version ${version} differs from the code in force, in`;
-      const places = changed.map((name) => `the type of ${name}`);
-      const remedy = `${version === current.version ? "run cairn freeze on" : "check out"} the sources that are in force and take that copy`;
-      if (isCertain && version <= serving)
-        mistakes.push({
-          problem: `${problem} ${places.join(", ")}`,
-          remedy: `Nothing would convert the entries, so ${remedy}, or override with --force`,
-        });
-      else if (differing.length > 0)
-        warnings.push(
-          `${problem} ${[...differing, ...places].join(", ")}. If it was frozen after an edit, or lacks a bug fix, ${remedy}`,
-        );
-      return { version, verified: differing.length === 0 };
-    });
+  const frozen = listFrozenVersions(proposed, proposed.version).map((version) => {
+    const differing = current && diffFrozenCopy(current, proposed, version);
+    if (current === undefined || differing === undefined) return { version, verified: false };
+    const { changed, isCertain } = compareTypes(current, proposed, version);
+    const problem = `the frozen copy of version ${version} differs from the code in force, in`;
+    const places = changed.map((name) => `the type of ${name}`);
+    const remedy = `${version === current.version ? "run cairn freeze on" : "check out"} the sources that are in force and take that copy`;
+    if (isCertain && version <= serving)
+      mistakes.push({
+        problem: `${problem} ${places.join(", ")}`,
+        remedy: `Nothing would convert the entries, so ${remedy}, or override with --force`,
+      });
+    else if (differing.length > 0)
+      warnings.push(
+        `${problem} ${[...differing, ...places].join(", ")}. If it was frozen after an edit, or lacks a bug fix, ${remedy}`,
+      );
+    return { version, verified: differing.length === 0 };
+  });
   if (current?.version === proposed.version && proposed.version <= serving) {
     const { changed, isCertain } = compareTypes(current, proposed, proposed.version);
     const names = [...new Set([...removed, ...changed])].join(", ");
@@ -63,7 +67,7 @@ export function compareSources(
           "Unless all of them fit, run cairn freeze before this edit",
       );
   }
-  const places = current ? listChangedEvents(current, proposed, Math.min(current.version, serving)) : [];
+  const places = current ? listChangedEvents(current, proposed, serving, addedEvents) : [];
   if (places.length > 0)
     mistakes.push({
       problem: `the data of events changes at ${places.join(", ")}, so readers would take the earlier events for the new form`,
@@ -74,40 +78,73 @@ export function compareSources(
   return { frozen, mistakes, ...(warnings.length > 0 && { warnings }) };
 }
 
-/**
- * Lists where an event that the chain may have emitted does not fit the proposed type of its name.
- * @param serving the newest version that has emitted events
- */
-function listChangedEvents(current: PackedContent, proposed: PackedContent, serving: number): string[] {
-  const inForce = (current.version === serving ? readEvents(current, 0) : undefined) ?? readEvents(proposed, serving);
-  // A file of release 0.8.0 lists no events, and the changes before its version are not this proposal's.
-  if (inForce === undefined && proposed.version <= serving) return [];
+function listFrozenVersions({ modules }: PackedContent, below: number): number[] {
+  const versions = new Set(modules.map(({ path }) => getFrozenVersion(path)));
+  return [...versions].filter((version) => version > 0 && version < below).sort((a, b) => a - b);
+}
+
+/** Reads the declarations of the events that the chain may have emitted, as far as the two files list them. */
+function readEmittedEvents(current: PackedContent, proposed: PackedContent, serving: number): Map<string, StoredType> {
+  const newest = Math.min(current.version, serving);
+  const inForce = (current.version === newest ? readEvents(current, 0) : undefined) ?? readEvents(proposed, newest);
   // A name that the version in force has given up still has the events of earlier versions.
-  const earlier = [...new Set(proposed.modules.map(({ path }) => getFrozenVersion(path)))]
-    .filter((version) => version > 0 && version < serving)
-    .sort((a, b) => a - b)
-    .map((version) => readEvents(proposed, version));
-  const known = new Map([...earlier, inForce].flatMap((each) => Object.entries(each ?? {})));
+  const earlier = listFrozenVersions(proposed, newest).map((version) => readEvents(proposed, version));
+  return new Map([...earlier, inForce].flatMap((each) => Object.entries(each ?? {})));
+}
+
+/** Whether the proposal keeps a version whose file lists no events. It has none, or release 0.8.0 has packed it. */
+function keepsUnlistedVersion(current: PackedContent, proposed: PackedContent, serving: number): boolean {
+  return readEvents(current, 0) === undefined && proposed.version <= Math.min(current.version, serving);
+}
+
+/** Whether a packed file lists the declaration of an event, in its own version or in a frozen one. */
+export function listsEvent(packed: PackedContent, name: string): boolean {
+  const versions = [0, ...listFrozenVersions(packed, packed.version)];
+  return versions.some((version) => Object.hasOwn(readEvents(packed, version) ?? {}, name));
+}
+
+/** Lists the proposed events whose earlier and new types are both known in whole, so that every change shows. */
+export function listComparedEvents(current: PackedContent, proposed: PackedContent, serving = Infinity): string[] {
+  if (keepsUnlistedVersion(current, proposed, serving)) return [];
+  const known = readEmittedEvents(current, proposed, serving);
+  return Object.entries(readEvents(proposed, 0) ?? {}).flatMap(([name, declarations]) =>
+    isWhole(declarations) && isWhole(known.get(name) ?? UNKNOWN) ? name : [],
+  );
+}
+
+/** Lists where an event that the chain may have emitted does not fit the proposed type of its name. */
+function listChangedEvents(
+  current: PackedContent,
+  proposed: PackedContent,
+  serving: number,
+  added: readonly string[],
+): string[] {
+  const known = readEmittedEvents(current, proposed, serving);
+  const isUnlisted = keepsUnlistedVersion(current, proposed, serving);
   const listData = (declarations: StoredType = []): StoredType[] =>
     [declarations].flat().flatMap((each) => (isMembers(each) ? [each["value"] ?? UNKNOWN] : []));
   return Object.entries(readEvents(proposed, 0) ?? {}).flatMap(([name, declarations]) => {
+    // Changes before the version in force are not this proposal's.
+    if (isUnlisted && !added.includes(name)) return [];
     const [olds, nexts] = [listData(known.get(name)), listData(declarations)];
     // After `nextVersion`, a name can have several declarations, whose order is unknown.
     if (olds.length === 0)
       return (
         nexts.flatMap((a) => nexts.map((b) => findMisfit(a, b, name) && findMisfit(b, a, name))).find(Boolean) ?? []
       );
-    const added = nexts.filter((next) => !olds.some((old) => isDeepStrictEqual(old, next)));
-    const misfits = added.map((next) => olds.map((old) => findMisfit(old, next, name)));
+    const others = nexts.filter((next) => !olds.some((old) => isDeepStrictEqual(old, next)));
+    const misfits = others.map((next) => olds.map((old) => findMisfit(old, next, name)));
     return misfits.find((each) => each.every(Boolean))?.[0] ?? [];
   });
 }
 
 /** Whether a packed file lists the type of a collection of its own version, without an unknown part. */
 export function listsWholeType(packed: PackedContent, collection: string): boolean {
-  const isWhole = (type: StoredType): boolean =>
-    typeof type === "string" ? type !== UNKNOWN : Object.values(type).every(isWhole);
   return isWhole(readTypes(packed, 0)?.[collection] ?? UNKNOWN);
+}
+
+function isWhole(type: StoredType): boolean {
+  return typeof type === "string" ? type !== UNKNOWN : Object.values(type).every(isWhole);
 }
 
 /** Lists where the types of one version differ in two files. `isCertain` means that no entry of a collection fits. */

@@ -108,14 +108,14 @@ test("A review names the events that are new, gone, or have another schema", () 
   };
   const compare = (current: Packed, proposed: Packed) => {
     writeCode(dir, "received", current);
-    return computeCodeChange(dir, proposed, { code: { from: current.code, to: proposed.code } } as never);
+    return computeCodeChange(dir, proposed, { code: { from: current.code, to: proposed.code } }, { force: true });
   };
   const [number, text] = [{ type: "number" }, { type: "string" }];
   const current = packEvents({ placed: {}, paid: number, sent: number, seen: {} });
   const change = compare(current, packEvents({ ordered: {}, paid: text, sent: number, seen: text }));
   expect(change).toMatchObject({ events: { added: ["ordered"], removed: ["placed"], changed: ["paid"] } });
   expect(compare(current, current)).not.toHaveProperty("events");
-  expect(change.notCompared).toContainEqual(expect.stringContaining("the data of the events seen, whose"));
+  expect(change.unchecked).toEqual([expect.stringContaining("the data of the events paid, seen, whose")]);
 
   const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
   onTestFinished(() => write.mockRestore());

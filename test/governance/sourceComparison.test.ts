@@ -9,7 +9,7 @@ import { readTypedSources } from "../../src/runtime/packing/typedSources.ts";
 import { writeCode } from "../../src/directory/codeFiles.ts";
 import { computeCodeChange } from "../../src/governance/codeChange.ts";
 import { diffFiles } from "../../src/governance/packedDifference.ts";
-import { compareSources } from "../../src/governance/sourceComparison.ts";
+import { compareSources, listComparedEvents } from "../../src/governance/sourceComparison.ts";
 import { unwrapOrFail } from "../../src/system/failure.ts";
 import { scratchDirectory } from "../fixtures/resources.ts";
 import { createConfirmationCallbacks } from "../../src/cli/producers/formatCodeChange.ts";
@@ -196,6 +196,27 @@ test("Only the proposal that changes an event is refused, also if it revives a n
     expect([findEventChange(current, second), findEventChange(current, third)]).toEqual([undefined, undefined]);
   expect(findEventChange(await packEvents(old, ""), await packEvents(old, "", next))).toBe("issued.mwh");
   expect(findEventChange(second, await packEvents(old, old), 1)).toBeUndefined();
+});
+
+test("An event that a bug fix revives is compared, also if the version in force has no other event", async () => {
+  const [current, proposed] = [
+    await packEvents("{ mwh: number }", ""),
+    await packEvents("{ mwh: number }", "{ kwh: number }"),
+  ];
+  expect(compareSources(current, proposed, [], undefined, ["issued"]).mistakes).toMatchObject([
+    { problem: expect.stringContaining("issued.mwh") },
+  ]);
+});
+
+test.each([
+  ["{ id: string }", ["issued"]],
+  ["ReturnType<typeof make>", []],
+  ["{ id: string; lines: Line[] }", []],
+  ["{ id: string } & TypeOfPackage", []],
+])("An event of the type %s counts as compared in %j", async (type, compared) => {
+  const [plain, typed] = [await packEvents("{ id: string }"), await packEvents(type)];
+  expect([listComparedEvents(plain, typed), listComparedEvents(typed, plain)]).toEqual([compared, compared]);
+  expect(listComparedEvents(withoutTypes(plain), typed)).toEqual([]);
 });
 
 const APP = `import "zod"; import "./rate.json"; const f = () => { return 1; }, parts = { c: collection<number>() };`;

@@ -1,9 +1,13 @@
 /** `cairn code try`: runs the trial of an upgrade on a backup, a snapshot file or a node's directory, without any key. */
+import type { StateView } from "../../../chain/execution/application.ts";
 import { getTermsInForce } from "../../../chain/producers/chainTerms.ts";
 import type { TrialStep, UpgradeTrial } from "../../api/upgrade.ts";
+import { findActiveVersion, readMigrationProgress } from "../../application/upgrading/migrationRecord.ts";
 import { findCode } from "../../directory/codeFiles.ts";
 import { openInstalledCode } from "../../directory/findApplication.ts";
 import { toGenesis } from "../../directory/genesisFile.ts";
+import { reviewCode } from "../../governance/codeChange.ts";
+import type { TrialFinding } from "../../governance/safetyConcern.ts";
 import { listTrialConcerns } from "../../governance/upgradeTrials.ts";
 import { runTrial, type UpgradeReport } from "../../node/trial/runTrial.ts";
 import { TrialState } from "../../node/trial/trialState.ts";
@@ -29,10 +33,11 @@ export async function codeTryCommand(given: string | undefined, flags: Flags["tr
   using _reused = made && reusePackedSource(findEntryFile(given), made);
   if (!packed.isIsolated)
     throw new Failure("invalid", `${given} is trusted code, which this command does not run; name its source file`);
-  const { state, ...report } = await withCopySource(flags.from, (chain) => tryOnChain(packed, chain, flags.all));
+  const tried = await withCopySource(flags.from, (chain) => tryOnChain(packed, chain, flags.all));
+  const { state, sourceFindings, ...report } = tried;
   const trial: UpgradeTrial = { application: packed.version, works: state === "works", ...report };
   const [subject, trials] = ["the proposed code", [{ node: flags.from, trial }]];
-  const concerns = [...listTrialConcerns(subject, trials, flags.strict)];
+  const concerns = [...listTrialConcerns(subject, trials, flags.strict, sourceFindings)];
   const [refusing = [], others = []] = ["TRIAL_FAILED", "TRIED"].map(
     (code) => concerns.find((each) => each.code === code)?.findings,
   );
@@ -45,7 +50,9 @@ export async function codeTryCommand(given: string | undefined, flags: Flags["tr
   return ok ? EXIT.ok : EXIT.no;
 }
 
-function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | undefined): UpgradeReport {
+type CodeReport = UpgradeReport & { readonly sourceFindings?: readonly TrialFinding[] };
+
+function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | undefined): CodeReport {
   const { dir, genesis, height, versions: decided } = chain;
   const fail = (because: string) => ({ state: "fails", height, because }) as const;
   const { name } = genesis.application;
@@ -82,6 +89,33 @@ function tryOnChain(packed: Packed, chain: StoredChain, listsAll: boolean | unde
   // Only a node knows with which source files it has started.
   const mayBeEdited = () => code === undefined;
   const setting = { genesis: toGenesis(genesis), application, loadInForce, mayBeEdited, makeCopy, reportProgress };
+  const difference = {
+    code: { from: code ?? null, to: packed.code },
+    application: { from: decided.application, to: packed.version },
+  };
+  const options = {
+    serving: findVersionAfterFailure(makeCopy().stored, decided.application),
+    rules: decided.rules,
+    describeInForce: (version: number) => (inForce.ok ? inForce.value.describe?.(version) : undefined),
+  };
   // The standard output belongs to the report.
-  return redirectConsole(printError, () => runTrial(plan, setting));
+  return redirectConsole(printError, () => ({
+    sourceFindings: listSourceFindings(reviewCode(dir, packed, difference, options)),
+    ...runTrial(plan, setting),
+  }));
+}
+
+/** Returns the version that serves, unless a migration is still on its way to a later one. */
+function findVersionAfterFailure(state: StateView, named: number): number | undefined {
+  const progress = readMigrationProgress(state);
+  return progress && !progress.failure ? undefined : findActiveVersion(state, named);
+}
+
+function listSourceFindings({ fatal, mistakes, change }: ReturnType<typeof reviewCode>): TrialFinding[] {
+  return [
+    ...[fatal ?? [], mistakes]
+      .flat()
+      .map(({ problem, remedy }) => ({ kind: "harm", text: toPrintable(problem), remedy }) as const),
+    ...(change.unchecked ?? []).map((text) => ({ kind: "unchecked", text }) as const),
+  ];
 }

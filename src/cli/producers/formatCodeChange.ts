@@ -40,6 +40,7 @@ function formatCodeChange(change: CodeChange, diffCommand: string): string {
     ),
     isChanged ? `Read the changes with: ${diffCommand}` : [],
     notCompared.map((gap) => `not compared: ${toPrintable(gap)}`),
+    change.unchecked ?? [],
     [...overridden, ...warnings].map((problem) => colourize("yellow", `warning: ${toPrintable(problem)}`)),
     "",
   ]
@@ -50,7 +51,12 @@ function formatCodeChange(change: CodeChange, diffCommand: string): string {
 /** Creates the callbacks by which `withOperatorConsent` shows the proposed code, and asks for confirmation. */
 export function createConfirmationCallbacks(
   dirs: readonly string[],
-  flags: ConfirmFlags & { readonly application?: string; readonly key?: string; readonly force?: boolean },
+  flags: ConfirmFlags & {
+    readonly application?: string;
+    readonly key?: string;
+    readonly force?: boolean;
+    readonly strict?: boolean;
+  },
   difference: ProducerDifference | undefined,
 ): Omit<ConsentSteps<unknown>, "check"> {
   const ask = (consent: NewConsent | undefined): Promise<void> => {
@@ -64,5 +70,6 @@ export function createConfirmationCallbacks(
   const { from, to } = difference?.code ?? {};
   const diffCommand = `cairn code diff ${shortenId(from ?? "")} ${flags.application ?? shortenId(to ?? "")} --dir ${dirs[0]}`;
   const show = (change: CodeChange): void => printBeforeConfirm(formatCodeChange(change, diffCommand), flags);
-  return { application: flags.application, difference, force: flags.force, showCodeChange: show, confirm: ask };
+  const { application, force, strict } = flags;
+  return { application, difference, force, strict, showCodeChange: show, confirm: ask };
 }

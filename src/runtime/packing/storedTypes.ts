@@ -24,7 +24,8 @@ interface Scope {
   readonly parameters: ReadonlyMap<string, StoredType>;
   /** The declarations and exports that are being read, at which a recursion ends. */
   readonly open: readonly Node[];
-  readonly budget: { nodes: number };
+  /** `hasGap` tells that some members were left out, because a part of an intersection is unknown. */
+  readonly budget: { nodes: number; hasGap?: true };
   /** Whether a type is unknown unless all its members are certain. Otherwise it has the members that can be read. */
   readonly isExact: boolean;
 }
@@ -62,7 +63,10 @@ function listOmissibleMembers(variants: readonly Members[]): string[] {
   return variants.flatMap(Object.keys).filter(mayLack);
 }
 
-/** Returns, for each event that `files` declare, its distinct declarations. Their member `value` is the type of the data. */
+/**
+ * Returns, for each event that `files` declare, its distinct declarations. Their member `value` is the type of the data,
+ * and `rest` is present if that type may have further members.
+ */
 export function readEventTypes(files: readonly TypedSource[], sources: readonly TypedSource[]): Members {
   return toMembers([...readParts("event", files, sources, false)].map(([name, types]) => [name, unite(types)]));
 }
@@ -107,8 +111,10 @@ function readPart(
   const names = toNames(call?.callee ?? node);
   const types = call?.typeArguments?.params.map((each) => readType(each, scope)) ?? [];
   if (names.at(-1) === kind) {
-    if (kind === "event")
-      return call && { value: types[0] ?? (call.arguments[0] ? readType(call.arguments[0], scope) : {}) };
+    if (kind === "event") {
+      const value = types[0] ?? (call?.arguments[0] ? readType(call.arguments[0], scope) : {});
+      return call && { value, ...(scope.budget.hasGap && { rest: UNKNOWN }) };
+    }
     if (types[0]) return { key: types[1] ?? "string", value: types[0] };
     // A collection with a schema is only named, because the trial checks its entries.
     return call?.arguments.length ? { key: UNKNOWN, value: UNKNOWN } : undefined;
@@ -185,6 +191,10 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
   const { isExact } = scope;
   const read = (child: Node | null | undefined): StoredType => readType(child, scope);
   const typeArguments = ("typeArguments" in node && node.typeArguments?.params.map(read)) || [];
+  const intersect = (types: readonly StoredType[]): StoredType => {
+    if (types.includes(UNKNOWN)) scope.budget.hasGap = true;
+    return merge(types, isExact);
+  };
   const follow = (found: [Node, Scope] | undefined) => found && readType(...found, typeArguments);
   const readValue = (name: Node) => follow(findDeclaration(toNames(name), false, scope));
   // oxlint-disable-next-line switch-exhaustiveness-check -- All other syntax is unknown.
@@ -193,10 +203,7 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
     case "TSInterfaceDeclaration": {
       const bound = bindParameters(node.typeParameters, given, scope);
       const parts = "body" in node ? [...node.extends, ...node.body.body] : [node.typeAnnotation];
-      return merge(
-        parts.map((each) => readType(each, bound)),
-        isExact,
-      );
+      return intersect(parts.map((each) => readType(each, bound)));
     }
     case "TSTypeReference":
     case "TSInterfaceHeritage": {
@@ -212,14 +219,11 @@ function readType(node: Node | null | undefined, scope: Scope, given: readonly S
     case "TSImportType":
       return follow(findImported(node.source.value, toNames(node.qualifier), true, scope)) ?? UNKNOWN;
     case "TSTypeLiteral":
-      return merge(node.members.map(read), isExact);
+      return intersect(node.members.map(read));
     case "ObjectExpression":
-      return merge(
-        node.properties.map((each) => read("argument" in each ? each.argument : each)),
-        isExact,
-      );
+      return intersect(node.properties.map((each) => read("argument" in each ? each.argument : each)));
     case "TSIntersectionType":
-      return merge(node.types.map(read), isExact);
+      return intersect(node.types.map(read));
     case "TSUnionType":
       return unite(node.types.map(read));
     case "TSPropertySignature":

@@ -142,3 +142,27 @@ test("The commands refuse a loss in isolated code until its source declares it",
   for (const report of await tryAndPropose("declared", declaration))
     expect(report).toMatch(/As its source declares, .* loses:\n {2}the field iban of payees[^]*status 0$/);
 });
+
+test("code try and propose agree on changes of events", { timeout: 300_000 }, async () => {
+  const packTill = async (name: string, events: string) => {
+    const source = `import { application, event } from "cairn-ledger/application";
+      export const makeReceipt = (euros: number) => ({ euros });
+      export default application("till", { got: event<ReturnType<typeof makeReceipt>>(), ${events} });`;
+    writeFileSync(join(root, `${name}.ts`), source);
+    expect(await cairn(`pack ${name}.ts --out ${name}.cairn`)).toMatch(/status 0$/);
+  };
+  await packTill("till", "paid: event<{ ref?: string }>()");
+  await cairn(`testnet till --producers 1 --base-port ${await reservePorts()} --application till.cairn`);
+  const { url } = await start(join(root, "till/node0"));
+  const widened = "paid: event<{ ref?: string; by?: string }>()";
+  for (const [events, flag, expected] of [
+    ["paid: event<{ reference?: string }>()", "", /events changes at paid\.ref,[^]*status 1$/],
+    ["", "", /no version declares the events paid,[^]*status 1$/],
+    [widened, " --strict", /Not checked: the data of the events got,[^]*--strict refuses[^]*status 1$/],
+    [widened, "", /Not checked: the data of the events got, whose[^]*status 0$/],
+  ] as const) {
+    await packTill("next", events);
+    expect(await cairn(`code try next.cairn --from till/node0${flag}`)).toMatch(expected);
+    expect(await cairn(`producers propose till/node0 --url ${url} --application next.cairn${flag}`)).toMatch(expected);
+  }
+});
