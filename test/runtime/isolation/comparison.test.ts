@@ -141,7 +141,6 @@ it("Admission checks and queries give the same answers in the runtime and in Nod
       ...[...payloads.map(utf8), Uint8Array.of(255)].flatMap((payload) => [
         application.check(payload, state, 1),
         application.screen?.(payload, state, { ...BLOCK, author: "cd" }),
-        application.trim?.(payload, 1),
       ]),
       ...["times", "nothing", "other"].map((name) => application.ask?.(name, { a: "ä" }, state, QUERY)),
       application.describe?.(),

@@ -62,7 +62,7 @@ export default application("odd", {}).operation("pay", schema, () => count);`;
 /** Schedules a call of `pay` on a chain with a limit for payloads, and returns its payload. */
 async function schedule(input: string, bytesMax = Infinity): Promise<string | undefined> {
   const source = `export default application("odd", {}).operation("pay", any, () => {})
-.operation("plan", any, (_, __, { schedule }) => schedule("key", 9, "pay", ${input}));`;
+.operation("plan", any, (_, __, { schedule }) => schedule("key", 0, "pay", ${input}));`;
   let stored: string | undefined;
   const scheduler = {
     schedule: (_: string, __: number, payload: string) =>
@@ -102,7 +102,7 @@ describe("Waiting work has the stamp of its code", () => {
 const fee = ${fee};
 const schema = { "~standard": { version: 1, vendor: "none", validate: (lines) => ({ value: lines.map((line) => ({ ...line, fee })) }) } };
 export default application("odd", {}).operation("pay", schema, () => {}).operation("again", schema, repeating(1000), () => {})
-  .operation("plan", any, (name, _, { schedule }) => schedule("key", 9, name, Array.from({ length: ${LINES} }, (_, cents) => ({ cents }))));`);
+  .operation("plan", any, (name, _, { schedule }) => schedule("key", 0, name, Array.from({ length: ${LINES} }, (_, cents) => ({ cents }))));`);
   const load = async (fee: number, comment?: string) => loadIsolatedApplication(await pack(fee, comment));
 
   function run(application: Application, payload: string, given: Partial<ExecutionContext> = {}) {
@@ -142,7 +142,7 @@ export default application("odd", {}).operation("pay", schema, () => {}).operati
         loadIsolatedApplication(
           await packSource(`const schema = { "~standard": { version: 1, vendor: "none", validate: () => ({ value: [${output}] }) } };
 export default application("odd", {}).operation("pay", schema, () => {})
-  .operation("plan", any, (_, __, { schedule }) => schedule("key", 9, "pay", {}));`),
+  .operation("plan", any, (_, __, { schedule }) => schedule("key", 0, "pay", {}));`),
         );
       const [first, changed] = [await loadWith(value), await loadWith(value.replace("1", "3"))];
       run(first, plan(first), { version: 2 });

@@ -220,7 +220,7 @@ describe("a scheduled call", () => {
     const source = `const guard = { run: (_, __, ___, next) => next({}, { author: "a", party: "north" }) };
 export default application("odd", {}).operation("run", any, guard, (count, _, { schedule }) => {
   for (let i = 0; i < count; i++);
-  schedule("key", 9, "run", 1, { steps: 200_000 });
+  schedule("key", 0, "run", 1, { steps: 200_000 });
 });`;
     const isolated = loadIsolatedApplication(await packSource(source));
     const noted: unknown[] = [];
@@ -229,7 +229,7 @@ export default application("odd", {}).operation("run", any, guard, (count, _, { 
     expect(() => run(1_000_000)).toThrow("more than 1000000 steps");
     run(50_000_000);
     const withFingerprint = expect.stringMatching(/^{"run":1}\s+$/);
-    expect(noted).toEqual([["key", 9, withFingerprint, { steps: 200_000, party: "north" }]]);
+    expect(noted).toEqual([["key", 0, withFingerprint, { steps: 200_000, party: "north" }]]);
   });
 
   it.each(['{"at":"9"}', '{"at":9,"steps":"1"}', '{"at":9,"party":{}}', "9 "])(
