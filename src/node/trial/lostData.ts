@@ -35,7 +35,7 @@ interface Migration extends Omit<ProbeSetting, "ignored" | "onStep"> {
 
 /** Adds the lost entries and fields to a list. @returns descriptions of what was not checked */
 export function findLostData(migration: Migration, losses: LossList): string[] {
-  const { proposed, from, histories, counts, onChecked } = migration;
+  const { stored, proposed, from, histories, counts, onChecked } = migration;
   const listRemoved = (version: number) => new Set(proposed.application.describe?.(version).removed);
   const removed = listRemoved(proposed.context.version);
   const ignored = removed.union(new Set(histories));
@@ -54,11 +54,10 @@ export function findLostData(migration: Migration, losses: LossList): string[] {
     const lost = goneKeys.find((key) => !isMoved(key));
     if (lost !== undefined) losses.add("entries", name, `entries of ${name}, such as ${formatKey(lost)}`);
     else if (goneCount > 0) moved.set(name, goneCount);
+    // A collection that serves as a set has its data in the keys.
+    if (listRows(stored, toCollectionPrefix(name)).every(({ value }) => decodeJson(value) === true)) continue;
     for (const { name: path, what, samples: all } of fields.listFields(name)) {
       const samples = all.filter(({ key, fate }) => fate !== "gone with its entry" || isMoved(key));
-      // A collection that serves as a set has its data in the keys.
-      if (path === name && samples.every(({ value, fate }) => value === true && fate === "gone with its entry"))
-        continue;
       const sample = findLostSample(samples, probe, losses.isDeclared("fields", path));
       if (sample) losses.add("fields", path, `${what}, as in the entry ${formatKey(sample.key)}`);
     }

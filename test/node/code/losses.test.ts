@@ -120,12 +120,14 @@ describe("Among ten plain values and a rare one, a conversion", () => {
   });
 });
 
-test("Moving a set loses nothing", () => {
-  const first = application("books", { barred: collection<true>() }).genesis(z.null(), (_, { barred }) =>
-    barred.set("a", true),
-  );
-  const next = application("books", { bans: collection<number>() }).upgradeFrom(
-    first,
+test("A set can move or get other values, but a collection with both flags cannot", () => {
+  const define = (...flags: boolean[]) =>
+    application("books", { barred: collection<unknown>() }).genesis(z.null(), (_, { barred }) => {
+      for (const [index, flag] of flags.entries()) barred.set(`${index}`, flag);
+    });
+  const [set, flags] = [define(true), define(true, false)];
+  const moved = application("books", { bans: collection<number>() }).upgradeFrom(
+    set,
     { barred: "removed" },
     {
       *migrate({ barred, bans }) {
@@ -133,7 +135,10 @@ test("Moving a set loses nothing", () => {
       },
     },
   );
-  expect(listLosses(tryCode(first, next, foundState(first)))).toEqual([]);
+  const convert = (first: typeof set) => define().upgradeFrom(first, { barred: () => ({ since: 0 }) });
+  expect(listLosses(tryCode(set, moved, foundState(set)))).toEqual([]);
+  expect(listLosses(tryCode(set, convert(set), foundState(set)))).toEqual([]);
+  expect(listLosses(tryCode(flags, convert(flags), foundState(flags)))).toEqual(["fields barred"]);
 });
 
 describe("A generator", () => {
