@@ -128,13 +128,6 @@ export function takesNoApprovals(guard: { readonly run: object } | undefined): b
   return guard === undefined || plainRuns.has(guard.run);
 }
 
-/** Returns a guard with a `mistake` if its function has got an option that it would ignore, such as a misspelt one. */
-export function noteUnknownOptions<G extends object>(guard: G, maker: string, options: object, known: string[]): G {
-  const unknown = Object.keys(options).filter((name) => !known.includes(name));
-  if (unknown.length === 0) return guard;
-  return { ...guard, mistake: `${maker} has no option ${unknown.join(" or ")}, only ${known.join(", ")}` };
-}
-
 function failNotScheduled(): never {
   throw new TransactionFailed("NOT_SCHEDULED", "only the chain runs this operation, when it was scheduled");
 }

@@ -17,7 +17,7 @@ const LENIENT_FILES = {
     "application/legacy/formCheck.ts",
     "runtime/{guest,isolation}/*.ts",
     "application/{authorNames,definition/execution,displayJson,scheduling,shortcuts,storedInputs,unknownFields}.ts",
-    "node/trial/{lostData,migrationProbe,pendingWorkChecks,trialState}.ts",
+    "node/trial/{fieldSurvey,lostData,lostJobs,migrationProbe,pastValues,pendingWorkChecks,trialState,valueVariants}.ts",
     "accounts/chains/verifier.ts",
     "client/submit/keyedOperations.ts",
     "directory/genesisFile.ts",

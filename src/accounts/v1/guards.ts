@@ -1,8 +1,8 @@
 /** Guards by which an operation declares who may call it. */
 import type { Guard, ViewOf } from "../../application/index.ts";
-import { noteUnknownOptions } from "../../application/guard.ts";
 import { type Approval, type Approved, guardOf, requireAccess, requireRole, SOURCE, WEEK_MS } from "./approvals.ts";
 import { type AccountParts, type Caller, callerOf } from "./state.ts";
+import { noteUnknownOptions } from "./unknownOptions.ts";
 
 /** Most approvals that an operation can need. */
 export const APPROVALS_MAX = 100;
