@@ -102,7 +102,7 @@ describe("A migration that changes the keys", () => {
     expect(stranded).toEqual(NEW_KEYS);
   });
 
-  test("does not list another entry's values as those of the key's new entry", () => {
+  test("A history omits the values that another entry had under the same key", () => {
     const { ask } = run(second, [...WRITES, [["euro", "ann"], 7]]);
     const versions = ask("all", ANN) as object[];
     expect(versions).toMatchObject([{ value: 7 }, { deleted: true }, { original: { value: 100 } }]);

@@ -136,7 +136,7 @@ describe("A role that one administrator gives", () => {
     expect(() => as("dan").approve(ask("ann"))).toThrow(failure("UNCONFIRMED"));
   });
 
-  test("is checked again for a nested call", () => {
+  test("A nested call checks the unconfirmed roles of its approvers again", () => {
     const { as, give, confirm } = begin();
     for (const name of ["ann", "bob"]) give("ann", name, "admin", "treasurer");
     const { request } = as("ann").nest({ id: 0, parties: [{ role: "admin", count: 2 }], inner: TREASURERS }).result;

@@ -79,7 +79,7 @@ describe.each([
   ["a collection", false],
   ["an index", true],
 ])("A failed job over %s", (_, byAmount) => {
-  test("is lost if its entries get other keys, and a retry then processes none", () => {
+  test("A job is lost if its entries get other keys, and its retry processes none", () => {
     const chain = beginBilling(byAmount);
     expect(listFindings("harm", tryCode(first, rekey("balances", addPrefix), chain))).toEqual([
       'it loses:\n  the progress of the job billing "jan": its place in balances, whose entries the migration moves or deletes',
