@@ -9,7 +9,7 @@ export function looksLikeSeconds(time: number | undefined): time is number {
   return time !== undefined && time > 0 && time < PLAUSIBLE_TIME_MIN_MS;
 }
 
-/** Whether a time must be in seconds, because the chain's own clock is not in 1970, as that of a test can be. */
+/** Whether a time must be in seconds, because the chain's own clock is not as early, as that of a test can be. */
 export function isTimeInSeconds(
   time: number | undefined,
   chain: { readonly time: number } | undefined,
