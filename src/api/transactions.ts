@@ -111,7 +111,7 @@ const searchQuery = z.strictObject({
     .regex(/^[0-9a-f]{64}$/, "must be 64 lower-case hex digits")
     .optional()
     .meta({
-      description: "accounts: a request that the transaction has opened, approved or ended",
+      description: "accounts: a request that the transaction has opened, approved, declined or ended, or has tried to",
       example: EXAMPLE_ID,
     }),
   before: z

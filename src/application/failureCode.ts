@@ -12,6 +12,14 @@ export interface FailureText {
   readonly message: string;
 }
 
+/** Gives an application's code and message the form that they have in the receipt of a failed transaction. */
+export function toTransactionFailure({
+  code,
+  message,
+}: FailureText): FailureText & { readonly applicationCode: string } {
+  return { code: FAILED, message: `${code}: ${message}`, applicationCode: code };
+}
+
 /**
  * Adds `applicationCode` to a transaction's failure, if its message begins with a code that the application passed to
  * `fail`.

@@ -1,7 +1,13 @@
-/** Finds the transactions that opened and ended an approval request. */
+/** Finds the state of an approval request, and the transactions that opened and ended it. */
 import type { SearchAnswer } from "../api/transactions.ts";
-import { readApproversAndDecliners, type RequestStep, requestStepsOf } from "../application/approvalRequestSteps.ts";
-import { isNonNegativeInteger, isObject, isText } from "../../base/jsonGuards.ts";
+import { REQUEST_QUERY } from "../../chain/outcomes/keyedCalls.ts";
+import {
+  parseRequestState,
+  readApproversAndDecliners,
+  type RequestStep,
+  requestStepsOf,
+} from "../application/approvalRequestSteps.ts";
+import { isNonNegativeInteger, isObject, toFields } from "../../base/jsonGuards.ts";
 import { ClientError } from "./errors.ts";
 
 /**
@@ -15,6 +21,12 @@ export interface RequestHistory {
    * transaction executed it.
    */
   readonly status: RequestStep["status"] | "unknown";
+  /** Why the request has ended without running, as in `requestStatus`. */
+  readonly reason?: string;
+  /** True while the reservation of an ended request is still held, because the application's `release` has failed. */
+  readonly isUnreleased?: true;
+  /** The failure code for which the operation of a waiting request cannot run at present. */
+  readonly blockedBy?: string;
   /** Ids of the transactions that opened and ended the request; each is absent if the search did not find it. */
   readonly requestedIn?: string;
   readonly endedIn?: string;
@@ -26,6 +38,41 @@ export interface RequestHistory {
    */
   readonly approvedBy?: readonly string[];
   readonly declinedBy?: readonly string[];
+}
+
+/** False for an id that is no request's, such as a mistyped one in an `approve` that has failed. */
+export function isKnownRequest({ status, requestedIn }: RequestHistory): boolean {
+  return status !== "unknown" || requestedIn !== undefined;
+}
+
+/** Runs a query, and returns its result. */
+export type RunQuery = (name: string, input: object) => Promise<unknown>;
+
+/** @param get fetches a path from a node as JSON */
+export function toRunQuery(get: (path: string) => Promise<unknown>): RunQuery {
+  return async (name, input) =>
+    toFields(await get(`/v1/query/${name}?input=${encodeURIComponent(JSON.stringify(input))}`))["result"];
+}
+
+/**
+ * Fetches the record of a request; `{}` if there is none.
+ * @param hasNoRecords whether an error means that the chain lacks a query
+ * @param queries the queries to try. A chain before version 9 of the rules has only the application's own.
+ */
+export async function fetchRequestRecord(
+  request: string,
+  query: RunQuery,
+  hasNoRecords: (error: unknown) => boolean,
+  queries = [REQUEST_QUERY, "requestStatus"],
+): Promise<Readonly<Record<string, unknown>>> {
+  for (const name of queries) {
+    try {
+      return toFields(await query(name, { request }));
+    } catch (error) {
+      if (!hasNoRecords(error)) throw error;
+    }
+  }
+  return {};
 }
 
 /** Maximum number of searches for one approval request. Each scans up to 2,000 blocks. */
@@ -41,17 +88,12 @@ export async function fetchRequestHistory(
   get: (path: string) => Promise<unknown>,
   hasNoRecords: (error: unknown) => boolean,
 ): Promise<RequestHistory> {
-  const asked = get(`/v1/query/requestStatus?input=${encodeURIComponent(JSON.stringify({ request }))}`);
-  const answer = await asked.catch((error: unknown) =>
-    hasNoRecords(error) ? undefined : Promise.reject(error as Error),
-  );
-  const record = isObject(answer) && isObject(answer["result"]) ? answer["result"] : {};
-  const { status, height, endHeight } = record;
-  let history: RequestHistory = {
-    request,
-    status: isText(status) ? (status as RequestStep["status"]) : "unknown",
-    ...readApproversAndDecliners(record),
-  };
+  const record = await fetchRequestRecord(request, toRunQuery(get), hasNoRecords, ["requestStatus"]);
+  const { height, endHeight } = record;
+  const { missing: _missing, ...state }: { missing?: number } & Pick<RequestHistory, "status"> = parseRequestState(
+    record,
+  ) ?? { status: "unknown" };
+  let history: RequestHistory = { request, ...state, ...readApproversAndDecliners(record) };
 
   /** Searches one page of transactions, and returns the next cursor, or null at the end. */
   const search = async (before: string): Promise<string | null> => {
@@ -101,13 +143,15 @@ export async function fetchEndingTransaction(
   const { applicationHeight = 0 } = Object(genesis["continues"]) as { readonly applicationHeight?: number };
   if (!isNonNegativeInteger(endHeight) || endHeight <= applicationHeight) return undefined;
   const height = endHeight - applicationHeight;
-  const page = await get(`/v1/transactions?request=${request}&limit=1&before=${height + 1}`).catch((error: unknown) =>
+  const page = await get(`/v1/transactions?request=${request}&limit=100&before=${height + 1}`).catch((error: unknown) =>
     error instanceof ClientError && error.details.nodeCode === "BLOCKS_GONE"
       ? undefined
       : Promise.reject(error as Error),
   );
-  const [found] = (page as SearchAnswer | undefined)?.transactions ?? [];
-  return found?.height === height ? found : undefined;
+  // Approvals that have failed can follow it in its block.
+  return (page as SearchAnswer | undefined)?.transactions.find(
+    (each) => each.height === height && requestStepsOf(each.receipt).some((step) => step.request === request),
+  );
 }
 
 function approvesRequest(request: string, operation: unknown): boolean {

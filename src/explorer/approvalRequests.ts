@@ -1,89 +1,89 @@
 /** Links the transactions that belong to one approval request. */
 import {
-  readApproversAndDecliners,
-  type RequestStep,
+  formatRequestState,
   listRequestIds,
+  parseRequestState,
+  readApproversAndDecliners,
+  type RequestState,
   requestStepsOf,
 } from "../application/approvalRequestSteps.ts";
-import { fetchRequestHistory } from "../client/approvalRequestHistory.ts";
-import { buildPageRoute, buildRequestPath } from "./pageRoutes.ts";
+import {
+  fetchRequestHistory,
+  fetchRequestRecord,
+  isKnownRequest,
+  toRunQuery,
+} from "../client/approvalRequestHistory.ts";
+import { buildPageRoute } from "./pageRoutes.ts";
 import { fetchJson, getErrorMessage, NodeError } from "./nodeApi.ts";
 import { type Child, createElement, renderLink, renderUntrustedName, renderShortId } from "./dom.ts";
-import { getField } from "../client/columns.ts";
 import {
   hasRequestEndedUnexecuted,
   renderOperationLines,
-  STATUS_SUFFIXES,
-  type RequestStatuses,
+  describeLaterState,
+  type RequestStates,
 } from "./operations.ts";
 
 /** Maximum number of approval requests per transaction whose history the page fetches. */
 const REQUESTS_SHOWN = 3;
 
-/** Fetches display fields and current statuses for the approval requests in the receipt of transaction `id`. */
+const isRefusal = (error: unknown): boolean => error instanceof NodeError && (error.status ?? 500) < 500;
+
+/** Fetches display fields and present states for the approval requests that transaction `id` belongs to. */
 export async function fetchApprovalRequestFields(
   id: string,
   receipt: unknown,
-): Promise<{ readonly facts: [string, Child][]; readonly statuses: RequestStatuses }> {
-  const requests = listRequestIds(receipt).slice(0, REQUESTS_SHOWN);
-  const statuses = new Map<string, RequestStep["status"]>();
-  const facts = await Promise.all(requests.map((request) => fetchRequestHistoryFields(request, id, receipt, statuses)));
-  return { facts: facts.flat(), statuses };
+  operations: readonly unknown[] | undefined,
+): Promise<{ readonly facts: [string, Child][]; readonly states: RequestStates }> {
+  const requests = listRequestIds(receipt, operations).slice(0, REQUESTS_SHOWN);
+  const states = new Map<string, RequestState>();
+  const facts = await Promise.all(requests.map((request) => fetchRequestHistoryFields(request, id, receipt, states)));
+  return { facts: facts.flat(), states };
 }
 
-/**
- * Adds the current status of each approval request to the rows of a list. Stops at the first error, for instance if the
- * application lacks the query `requestStatus`.
- */
+/** Adds the present state of each approval request to the rows of a list. Stops if the node does not answer. */
 export async function addCurrentRequestStatuses(list: HTMLElement): Promise<void> {
   for (const place of list.querySelectorAll<HTMLElement>("[data-request]")) {
-    const input = JSON.stringify({ request: place.dataset["request"] });
-    const answer = await fetchJson(buildRequestPath(`/v1/query/${"requestStatus" as string}`, { input })).catch(
-      () => undefined,
-    );
-    if (answer === undefined) return;
-    const status = getField(answer.result, "status");
-    const text = getField(STATUS_SUFFIXES, String(status));
-    place.textContent = typeof text === "string" ? text : "";
-    place.className = hasRequestEndedUnexecuted(status) ? "bad" : status === "waiting" ? "warn" : "good";
-    if (status !== "waiting") delete place.dataset["request"];
+    const { request = "", lead = "" } = place.dataset;
+    const record = await fetchRequestRecord(request, toRunQuery(fetchJson), isRefusal).catch(() => undefined);
+    if (record === undefined) return;
+    const state = parseRequestState(record);
+    if (state?.status !== "waiting") delete place.dataset["request"];
+    if (state === undefined) continue;
+    place.replaceChildren(renderUntrustedName(`${lead} ${describeLaterState(state)}`));
+    place.className = hasRequestEndedUnexecuted(state.status) ? "bad" : state.status === "waiting" ? "warn" : "good";
   }
 }
 
-/** Fetches the history of an approval request for display, and records its current status in `statuses`. */
+/** Fetches the history of an approval request for display, and records its present state in `states`. */
 async function fetchRequestHistoryFields(
   request: string,
   shown: string,
   receipt: unknown,
-  statuses: Map<string, RequestStep["status"]>,
+  states: Map<string, RequestState>,
 ): Promise<[string, Child][]> {
   const facts: [string, Child][] = [
     ["request", renderLink(buildPageRoute("transactions", "", { request }), renderShortId(request))],
   ];
   const linkTo = (id: string): HTMLElement => renderLink(buildPageRoute("tx", id), "transaction ", renderShortId(id));
   try {
-    const isRefusal = (error: unknown): boolean => error instanceof NodeError && (error.status ?? 500) < 500;
-    const { status, requestedIn, endedIn, operation, ...record } = await fetchRequestHistory(
-      request,
-      fetchJson,
-      isRefusal,
-    );
-    if (Object.hasOwn(STATUS_SUFFIXES, status) && endedIn !== shown)
-      statuses.set(request, status as RequestStep["status"]);
+    const history = await fetchRequestHistory(request, fetchJson, isRefusal);
+    const step = requestStepsOf(receipt).findLast((each) => each.request === request);
+    if (step === undefined && !isKnownRequest(history)) return [];
+    const { status, requestedIn, endedIn, operation } = history;
+    const state = status === "unknown" ? undefined : { ...history, status };
+    if (state !== undefined && endedIn !== shown) states.set(request, state);
     if (requestedIn !== undefined && requestedIn !== shown) {
       const what = operation === undefined ? [] : renderOperationLines({ operations: [operation], payload: "" });
       facts.push(["requested in", createElement("div", "", linkTo(requestedIn), ...what)]);
     }
-    const step = requestStepsOf(receipt).findLast((each) => each.request === request);
-    const { approvedBy = [], declinedBy = [] } = { ...readApproversAndDecliners(step), ...record };
+    const { approvedBy = [], declinedBy = [] } = { ...readApproversAndDecliners(step), ...history };
     if (approvedBy.length > 0) facts.push(["approved by", renderUntrustedName(approvedBy.join(", "))]);
     if (declinedBy.length > 0) facts.push(["declined by", renderUntrustedName(declinedBy.join(", "))]);
-    const now = status === "unknown" ? "no execution found" : status;
+    const now = state === undefined ? "no execution found" : formatRequestState(state);
     const where = endedIn === undefined ? [] : [" in ", linkTo(endedIn)];
-    if (endedIn !== shown)
-      facts.push(["since then", createElement("strong", "", now === "waiting" ? "still waiting" : now, ...where)]);
+    if (endedIn !== shown) facts.push(["its state", createElement("strong", "", renderUntrustedName(now), ...where)]);
   } catch (error) {
-    facts.push(["since then", createElement("span", "bad", `not known: ${getErrorMessage(error)}`)]);
+    facts.push(["its state", createElement("span", "bad", `not known: ${getErrorMessage(error)}`)]);
   }
   return facts;
 }

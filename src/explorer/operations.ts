@@ -4,12 +4,16 @@
  */
 import { describeProducerChange } from "../application/producerChangeJson.ts";
 import {
+  describeEnding,
   describeFailedApprovals,
+  listRequestIds,
+  type RequestState,
   describeApproversAndDecliners,
   type RequestStep,
   requestStepsOf,
   describeRequestStep,
 } from "../application/approvalRequestSteps.ts";
+import { describeRequestCall } from "../application/requestCallText.ts";
 import { describeBytes } from "../application/displayJson.ts";
 import { IDEMPOTENCY_KEY, isValidKey } from "../../chain/outcomes/keyedCalls.ts";
 import { isObject } from "../../base/jsonGuards.ts";
@@ -46,20 +50,20 @@ const FIELDS_SHOWN = 4;
 export type OperationContent = Pick<TransactionBody, "payload"> &
   Partial<Pick<TransactionBody, "producerChange" | "undecoded">> & { readonly operations?: readonly unknown[] };
 
-/** The current status of each approval request, by request id. */
-export type RequestStatuses = ReadonlyMap<string, RequestStep["status"]>;
+/** The present state of each approval request, by request id. */
+export type RequestStates = ReadonlyMap<string, RequestState>;
 
 /**
  * Renders the headline of a transaction. It is green only for a successful, irreversible change.
  * @param who the author's name or link
- * @param statuses current statuses of the approval requests that the transaction left waiting
+ * @param states present states of the approval requests that the transaction left waiting
  */
 export function renderTransactionHeadline(
   content: OperationContent,
   receipt: unknown,
   isFinal: boolean,
   who?: Child,
-  statuses?: RequestStatuses,
+  states?: RequestStates,
 ): HTMLElement[] {
   const effect = isSuccessReceipt(receipt);
   if (effect === false)
@@ -84,11 +88,11 @@ export function renderTransactionHeadline(
   const missed = describeFailedApprovals(receipt);
   if (missed.length > 0)
     return [
-      createElement("h2", "outcome bad", `${missed.length} of the approvals changed nothing`),
+      createElement("h2", "outcome bad", `${missed.length} of the approvals did not count`),
       createElement("p", "", ...renderTruncatedList(missed, (line) => [renderUserText(line)])),
       createElement("p", "", ...renderTruncatedList(steps, renderRequestStepInList)),
     ];
-  if (steps.length > 0) return renderApprovalHeadline(content, steps, isFinal, who, statuses);
+  if (steps.length > 0) return renderApprovalHeadline(content, steps, isFinal, who, states);
   const [first, ...others] = renderTransactionEffects(content, who);
   const kind = effect === true && isFinal ? "outcome good" : "outcome";
   return [
@@ -106,7 +110,7 @@ function renderApprovalHeadline(
   steps: readonly RequestStep[],
   isFinal: boolean,
   who?: Child,
-  statuses?: RequestStatuses,
+  states?: RequestStates,
 ): HTMLElement[] {
   const ordered = [...steps].sort((a, b) => STATUS_PRIORITY.indexOf(b.status) - STATUS_PRIORITY.indexOf(a.status));
   const [{ status, request }] = ordered as [RequestStep];
@@ -117,15 +121,16 @@ function renderApprovalHeadline(
     ...renderOperationLines(content),
   );
   const sentences = renderTruncatedList(ordered, (step) => {
-    const since = statuses?.get(step.request) ?? "waiting";
-    if (step.status !== "waiting" || since === "waiting") return renderRequestStepSentence(step);
-    return [createElement("strong", "", step.operation), ` was only requested here${STATUS_SUFFIXES[since]}`];
+    const since = states?.get(step.request);
+    if (step.status !== "waiting" || since?.status === "waiting") return renderRequestStepSentence(step);
+    const later = since === undefined ? "" : `, and ${describeLaterState(since)}`;
+    return [createElement("strong", "", step.operation), " was only requested here", renderUntrustedName(later)];
   });
   // A transaction only voids or expires approval requests as a side effect, so the headline then shows its own effects
   // instead.
   const isInPassing = status === "void" || status === "expired";
   const [first, ...others] = isInPassing ? [...renderTransactionEffects(content, who), ...sentences] : sentences;
-  const willNotRun = hasRequestEndedUnexecuted(statuses?.get(request) ?? status);
+  const willNotRun = hasRequestEndedUnexecuted(states?.get(request)?.status ?? status);
   const kind =
     isFinal && (isInPassing || status === "executed") ? "outcome good" : willNotRun ? "outcome bad" : "outcome";
   const lines = [
@@ -138,15 +143,11 @@ function renderApprovalHeadline(
 /** Approval request statuses in ascending priority. The request with the highest priority provides the headline. */
 const STATUS_PRIORITY: readonly RequestStep["status"][] = ["withdrawn", "declined", "executed", "waiting"];
 
-/** Text appended to a transaction that left an approval request waiting, by the request's current status. */
-export const STATUS_SUFFIXES: Readonly<Record<RequestStep["status"], string>> = {
-  waiting: ", and still waits for approval",
-  executed: ", and was executed later",
-  declined: ", and was declined later",
-  withdrawn: ", and was withdrawn later",
-  expired: ", and has expired",
-  void: ", and has become void",
-};
+/** Says what has become of a request after a transaction: "was declined". */
+export function describeLaterState(state: RequestState): string {
+  if (state.status !== "waiting") return state.status === "executed" ? "was executed later" : describeEnding(state);
+  return state.blockedBy === undefined ? "still waits for approval" : `is blocked by ${state.blockedBy}`;
+}
 
 /** Whether an approval request has ended without running its operation. */
 export function hasRequestEndedUnexecuted(status: unknown): boolean {
@@ -159,9 +160,18 @@ export function hasRequestEndedUnexecuted(status: unknown): boolean {
  */
 function renderRequestStepInList(step: RequestStep): Child[] {
   if (step.status !== "waiting") return [...renderRequestStepSentence(step), ...renderRequestSigners(step)];
-  const since = createElement("span", "");
-  since.dataset["request"] = step.request;
-  return [createElement("strong", "", step.operation), " was only requested here", since];
+  return [
+    createElement("strong", "", step.operation),
+    " was only requested here",
+    renderLaterState(step.request, ", and"),
+  ];
+}
+
+/** Makes the place in which `addCurrentRequestStatuses` says, after `lead`, what has become of a request. */
+function renderLaterState(request: string, lead: string): HTMLElement {
+  const place = createElement("span", "");
+  Object.assign(place.dataset, { request, lead });
+  return place;
 }
 
 /**
@@ -204,6 +214,8 @@ function renderTransactionEffects(
     ];
   return renderOperations(operations, (operation) => {
     const kv = parseKeyOperation(operation);
+    const purpose = describeRequestCall(operation);
+    if (purpose !== undefined) return ["The chain ran its call to ", renderUntrustedName(purpose)];
     if (kv === undefined && who === undefined) return renderNameAndFields(operation, " was executed");
     if (kv === undefined)
       return [who instanceof Node ? who.cloneNode(true) : (who ?? ""), " ran ", ...renderNameAndFields(operation, "")];
@@ -253,7 +265,11 @@ export function renderOperationsCell(content: TransactionBody, receipt: unknown,
   const missed = renderTruncatedList(describeFailedApprovals(receipt), (line) => [
     createElement("span", "bad", renderUserText(line)),
   ]);
-  const steps = renderTruncatedList(requestStepsOf(receipt), renderRequestStepInList);
+  const own = requestStepsOf(receipt);
+  const steps = renderTruncatedList(listRequestIds(receipt, content.operations), (request) => {
+    const step = own.findLast((each) => each.request === request);
+    return step === undefined ? [renderLaterState(request, "its request")] : renderRequestStepInList(step);
+  });
   return createElement("div", "does", ...renderOperationLines(content, key), ...failure, ...missed, ...steps);
 }
 
@@ -271,6 +287,8 @@ export function renderOperationLines(
       : operations.filter((each) => toDisplayText(parseKeyOperation(each)?.key ?? "") === key);
   return renderOperations(wanted, (operation) => {
     const kv = parseKeyOperation(operation);
+    const purpose = describeRequestCall(operation);
+    if (purpose !== undefined) return [renderUntrustedName(purpose)];
     return kv === undefined ? renderNameAndFields(operation, "") : renderKeyOperation(kv, key !== undefined);
   });
 }

@@ -65,30 +65,75 @@ DO $$ BEGIN IF to_regclass('cairn_calls') IS NULL THEN
 END IF;
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
 
+/** Copies the endings of approval requests from receipts. Version 1 of accounts only has the last approval. */
+const insertEndings = (transactions: string): string => `
+INSERT INTO cairn_endings
+SELECT ending ->> 'request', coalesce(ending ->> 'status', 'executed'), ending ->> 'reason', ending ->> 'operation', id
+FROM ${transactions}, LATERAL (
+  SELECT jsonb_path_query(receipt, '$.events[*].requestEnded ? (@.status.type() == "string")')
+  UNION ALL
+  SELECT jsonb_path_query(receipt, '$.events[*].approvalGiven ? (@.missing == 0)')
+) AS event (ending)
+WHERE receipt ? 'events' AND length(ending ->> 'request') = 64
+ON CONFLICT DO NOTHING`;
+
 /**
- * Creates the view `cairn_outcomes`, which derives outcomes from approval events in receipts, like `approvalRequestSteps.ts`.
+ * Creates the table `cairn_endings`, and fills it from the transactions that an older copy has. A trigger keeps it
+ * complete, whichever release writes. docs/design/readers.md describes the rows of the view `cairn_outcomes`, and
+ * `sqlite.ts` has the same.
  */
 const OUTCOMES_VIEW_SQL = `
-DO $$ BEGIN IF coalesce(pg_get_viewdef(to_regclass('cairn_outcomes')), '') NOT LIKE '%approveEach%' THEN
+DO $$ BEGIN
+IF to_regclass('cairn_endings') IS NULL THEN
+  CREATE TABLE cairn_endings (
+    request text PRIMARY KEY,
+    status text NOT NULL,
+    reason text,
+    operation text,
+    id text COLLATE "C" NOT NULL
+  );
+  CREATE INDEX cairn_endings_id ON cairn_endings (id);
+  CREATE OR REPLACE FUNCTION cairn_add_endings() RETURNS trigger LANGUAGE plpgsql
+    AS $add$ BEGIN ${insertEndings("added")}; RETURN NULL; END $add$;
+  DROP TRIGGER IF EXISTS cairn_add_endings ON transactions;
+  CREATE TRIGGER cairn_add_endings AFTER INSERT ON transactions REFERENCING NEW TABLE AS added
+    FOR EACH STATEMENT EXECUTE FUNCTION cairn_add_endings();
+  ${insertEndings("transactions")};
+END IF;
+IF coalesce(pg_get_viewdef(to_regclass('cairn_outcomes')), '') NOT LIKE '%cairn_endings%' THEN
   CREATE OR REPLACE VIEW cairn_outcomes AS
-  SELECT height, transaction_index, id,
-    CASE WHEN NOT ok THEN 'failed' WHEN given IS NULL THEN 'done'
-      WHEN given ->> 'status' IN ('void', 'failed', 'skipped') THEN given ->> 'status'
-      WHEN given -> 'missing' > '0' THEN 'waiting' ELSE 'executed' END AS outcome,
-    given ->> 'request' AS request,
-    given ->> 'operation' AS operation
-  FROM transactions
-  LEFT JOIN LATERAL (
-    SELECT jsonb_path_query(receipt, '$.events[*].approvalGiven ? (@.missing.type() == "number")')
+  SELECT height, transaction_index, transactions.id,
+    CASE WHEN outcome <> 'waiting' OR status IS NULL THEN outcome
+      WHEN status = 'executed' THEN 'executed later' ELSE status END AS outcome,
+    step.request, step.operation, status AS ending, reason
+  FROM transactions CROSS JOIN LATERAL (
+    SELECT 'failed', NULL, coalesce(
+      operations #>> '{0,approve,request}', operations #>> '{0,decline,request}', operations #>> '{0,withdrawApproval,request}'
+    ) WHERE NOT ok
     UNION ALL
-    SELECT ended FROM jsonb_path_query(receipt, '$.events[*].requestEnded ? (@.status == "void")') AS ended
-    WHERE ended -> 'request' = operations #> '{0,approve,request}'
+    SELECT 'done', NULL, NULL WHERE ok AND (receipt IS NULL OR NOT (
+      operations #> '{0,approveEach,requests}' IS NOT NULL
+      OR receipt @? '$.events[*].approvalGiven ? (@.missing.type() == "number")'
+      OR EXISTS (
+        SELECT FROM cairn_endings AS own
+        WHERE own.id = transactions.id AND (status = 'executed' OR request = operations #>> '{0,approve,request}')
+      )
+    ))
     UNION ALL
-    SELECT jsonb_path_query(receipt, '$.events[*].requestEnded ? (@.status == "executed" && exists (@.declinedBy))')
+    SELECT 'waiting', given ->> 'operation', given ->> 'request'
+    FROM jsonb_path_query(receipt, '$.events[*].approvalGiven ? (@.missing > 0)') AS given
     UNION ALL
-    SELECT part FROM jsonb_path_query(receipt, '$.result[*][*]') AS part
-    WHERE operations #> '{0,approveEach,requests}' IS NOT NULL AND part ->> 'status' IN ('failed', 'skipped', 'void')
-  ) AS step (given) ON true;
+    SELECT status, operation, request FROM cairn_endings AS own WHERE own.id = transactions.id
+    UNION ALL
+    SELECT 'waiting', NULL, named
+    FROM coalesce(operations #>> '{0,decline,request}', operations #>> '{0,withdrawApproval,request}') AS named
+    WHERE ok AND length(named) = 64
+      AND NOT EXISTS (SELECT FROM cairn_endings AS own WHERE request = named AND own.id = transactions.id)
+    UNION ALL
+    SELECT part ->> 'status', NULL, part ->> 'request' FROM jsonb_path_query(receipt, '$.result[*][*]') AS part
+    WHERE operations #> '{0,approveEach,requests}' IS NOT NULL AND part ->> 'status' IN ('failed', 'skipped')
+  ) AS step (outcome, operation, request)
+  LEFT JOIN cairn_endings USING (request);
 END IF;
 -- A role that may only write rows goes on without the view.
 EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;

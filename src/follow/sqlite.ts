@@ -57,38 +57,88 @@ CREATE TABLE IF NOT EXISTS cairn_calls (
   scheduled_for TEXT NOT NULL
 ) STRICT`;
 
-const IS_LIST_SQL = "receipt IS NOT NULL AND operations -> '$[0].approveEach.requests' IS NOT NULL";
+/** Selects the events of a transaction. An application with raw receipts may have events that are no objects. */
+const selectEvents = (receipt: string): string =>
+  `json_each(${receipt}, '$.events') AS event WHERE CASE event.type WHEN 'object' THEN`;
+
+/** Copies the endings of approval requests from a receipt. Version 1 of accounts only has the last approval. */
+const insertEndings = (row: string, from = ""): string => `
+INSERT OR IGNORE INTO cairn_endings
+SELECT ending ->> 'request', coalesce(ending ->> 'status', 'executed'), ending ->> 'reason', ending ->> 'operation', id
+FROM (
+  SELECT ${row}.id AS id, coalesce(event.value -> 'requestEnded', event.value -> 'approvalGiven') AS ending
+  FROM ${from}${selectEvents(`${row}.receipt`)}
+    json_type(event.value, '$.requestEnded.status') = 'text' OR event.value ->> '$.approvalGiven.missing' = 0 END
+) WHERE length(ending ->> 'request') = 64`;
 
 /**
- * Creates the view `cairn_outcomes`, which derives outcomes from approval events in receipts, like `approvalRequestSteps.ts`.
+ * Creates the table `cairn_endings`, and fills it from the transactions that an older copy has. A trigger keeps it
+ * complete, whichever release writes.
  */
-const OUTCOMES_VIEW_SQL = `CREATE VIEW cairn_outcomes AS
-SELECT height, transaction_index, transactions.id,
-  CASE WHEN NOT ok THEN 'failed' WHEN event.value IS NULL THEN 'done'
-    WHEN event.value ->> '$.requestEnded.status' = 'void' THEN 'void'
-    WHEN event.value ->> '$.approvalGiven.missing' > 0 THEN 'waiting' ELSE 'executed' END AS outcome,
-  coalesce(event.value ->> '$.approvalGiven.request', event.value ->> '$.requestEnded.request') AS request,
-  coalesce(event.value ->> '$.approvalGiven.operation', event.value ->> '$.requestEnded.operation') AS operation
-FROM transactions LEFT JOIN json_each(receipt, '$.events') AS event
-  ON json_type(event.value, '$.approvalGiven.missing') = 'integer'
-  OR event.value ->> '$.requestEnded.status' = 'executed' AND event.value -> '$.requestEnded.declinedBy' IS NOT NULL
-  OR event.value ->> '$.requestEnded.status' = 'void'
-    AND event.value ->> '$.requestEnded.request' = operations ->> '$[0].approve.request'
-WHERE NOT ok OR event.value IS NOT NULL OR NOT (${IS_LIST_SQL})
-UNION ALL
-SELECT height, transaction_index, transactions.id, part.value ->> 'status', part.value ->> 'request', NULL
-FROM transactions, json_each(receipt, iif(json_type(receipt, '$.result[0]') = 'array', '$.result[0]', '$.result')) AS part
-WHERE ${IS_LIST_SQL} AND CASE part.type WHEN 'object' THEN part.value ->> 'status' IN ('failed', 'skipped', 'void') END`;
+const CREATE_ENDINGS_SQL = `
+CREATE TABLE cairn_endings (
+  request TEXT PRIMARY KEY NOT NULL,
+  status TEXT NOT NULL,
+  reason TEXT,
+  operation TEXT,
+  id TEXT NOT NULL
+) STRICT;
+CREATE INDEX cairn_endings_id ON cairn_endings (id);
+CREATE TRIGGER cairn_add_endings AFTER INSERT ON transactions
+WHEN instr(new.receipt, '"requestEnded"') OR instr(new.receipt, '"approvalGiven"')
+BEGIN ${insertEndings("new")}; END;
+${insertEndings("transactions", "transactions, ")}`;
 
-/** Creates the view `cairn_outcomes`, or replaces it if another release defined it differently. */
-function createOutcomesView(connection: Database.Database): void {
-  if (
-    connection.prepare("SELECT sql FROM sqlite_schema WHERE name = 'cairn_outcomes'").pluck().get() !==
-    OUTCOMES_VIEW_SQL
+/** Selects the request that a transaction's first operation names, if it is one of these. */
+const selectNamedRequest = (...operations: readonly string[]): string =>
+  `coalesce(${operations.map((name) => `operations ->> '$[0].${name}.request'`).join(", ")})`;
+
+/** Creates the view `cairn_outcomes`. docs/design/readers.md describes its rows, and `postgres.ts` has the same. */
+const OUTCOMES_VIEW_SQL = `CREATE VIEW cairn_outcomes AS
+SELECT height, transaction_index, step.id,
+  CASE WHEN outcome <> 'waiting' OR status IS NULL THEN outcome WHEN status = 'executed' THEN 'executed later' ELSE status END AS outcome,
+  step.request, step.operation, status AS ending, reason
+FROM (
+  SELECT height, transaction_index, id, iif(ok, 'done', 'failed') AS outcome, NULL AS operation,
+    iif(ok, NULL, ${selectNamedRequest("approve", "decline", "withdrawApproval")}) AS request
+  FROM transactions
+  WHERE NOT ok OR NOT (
+    receipt IS NOT NULL AND operations -> '$[0].approveEach.requests' IS NOT NULL
+    OR EXISTS (SELECT 1 FROM ${selectEvents("receipt")} json_type(event.value, '$.approvalGiven.missing') = 'integer' END)
+    OR EXISTS (
+      SELECT 1 FROM cairn_endings AS own
+      WHERE own.id = transactions.id AND (status = 'executed' OR request = operations ->> '$[0].approve.request')
+    )
   )
-    connection
-      .transaction(() => connection.exec("DROP VIEW IF EXISTS cairn_outcomes").exec(OUTCOMES_VIEW_SQL))
-      .immediate();
+  UNION ALL
+  SELECT height, transaction_index, transactions.id, 'waiting',
+    event.value ->> '$.approvalGiven.operation', event.value ->> '$.approvalGiven.request'
+  FROM transactions, ${selectEvents("receipt")}
+    json_type(event.value, '$.approvalGiven.missing') = 'integer' AND event.value ->> '$.approvalGiven.missing' > 0 END
+  UNION ALL
+  SELECT height, transaction_index, id, status, operation, request FROM transactions JOIN cairn_endings USING (id)
+  UNION ALL
+  SELECT height, transaction_index, id, 'waiting', NULL, named
+  FROM (SELECT *, ${selectNamedRequest("decline", "withdrawApproval")} AS named FROM transactions WHERE ok) AS call
+  WHERE length(named) = 64 AND NOT EXISTS (SELECT 1 FROM cairn_endings WHERE request = named AND id = call.id)
+  UNION ALL
+  SELECT height, transaction_index, transactions.id, part.value ->> 'status', NULL, part.value ->> 'request'
+  FROM transactions, json_each(receipt, iif(json_type(receipt, '$.result[0]') = 'array', '$.result[0]', '$.result')) AS part
+  WHERE operations -> '$[0].approveEach.requests' IS NOT NULL
+    AND CASE part.type WHEN 'object' THEN part.value ->> 'status' IN ('failed', 'skipped') END
+) AS step LEFT JOIN cairn_endings USING (request)`;
+
+/** Creates `cairn_endings` if it is missing, and `cairn_outcomes` unless it has this release's definition. */
+function createOutcomesView(connection: Database.Database): void {
+  const readSql = (name: string) =>
+    connection.prepare("SELECT sql FROM sqlite_schema WHERE name = ?").pluck().get(name);
+  if (readSql("cairn_outcomes") === OUTCOMES_VIEW_SQL) return;
+  connection
+    .transaction(() => {
+      if (readSql("cairn_endings") === undefined) connection.exec(CREATE_ENDINGS_SQL);
+      connection.exec("DROP VIEW IF EXISTS cairn_outcomes").exec(OUTCOMES_VIEW_SQL);
+    })
+    .immediate();
 }
 
 const CLEAR_KEYS_SQL = "DELETE FROM keys WHERE EXISTS (SELECT 1 FROM cairn_position WHERE block_id = ?)";

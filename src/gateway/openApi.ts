@@ -137,6 +137,9 @@ function describeCall(operationId: string, tag: string, input: Json, ...paramete
 
 const toObject = (properties: Json, ...required: readonly string[]): Json => ({ type: "object", properties, required });
 
+/** The fields of a request that has ended without running. */
+const ENDING = { reason: TEXT, isUnreleased: { type: "boolean" } };
+
 const ANSWER_SCHEMAS = {
   CallAnswer: toObject(
     {
@@ -153,10 +156,24 @@ const ANSWER_SCHEMAS = {
     "status",
   ),
   QueryAnswer: toObject({ result: {} }, "result"),
-  Problem: toObject({ status: INTEGER, code: TEXT, detail: TEXT }, "status", "code", "detail"),
+  Problem: toObject(
+    { status: INTEGER, code: TEXT, detail: TEXT, request: TEXT, ...ENDING },
+    "status",
+    "code",
+    "detail",
+  ),
   Approval: toObject({ operation: TEXT, input: {} }, "operation", "input"),
   ApprovalRequest: toObject(
-    { request: TEXT, status: TEXT, operation: TEXT, input: {}, requester: TEXT, missing: INTEGER },
+    {
+      request: TEXT,
+      status: TEXT,
+      operation: TEXT,
+      input: {},
+      requester: TEXT,
+      missing: INTEGER,
+      blockedBy: TEXT,
+      ...ENDING,
+    },
     "request",
     "status",
     "operation",

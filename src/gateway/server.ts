@@ -13,7 +13,7 @@ import { type GatewayChain, TIME_LIMIT_MS } from "./chain.ts";
 import type { GatewayMonitor } from "./monitor.ts";
 import { buildDocument, fetchNodeSchemas } from "./openApi.ts";
 import { readIdempotencyKey, readInput } from "./requestParts.ts";
-import { createEndedProblem, listWaitingRequests, readRequest, requireExpectedRequest } from "./requests.ts";
+import { listWaitingRequests, readRequest, requireExpectedRequest } from "./requests.ts";
 
 /** Number of one caller's requests that can be under way. */
 const CALLER_REQUESTS_MAX = 1_024;
@@ -150,7 +150,6 @@ export function createGatewayServer(parts: GatewayParts): FastifyInstance {
     const answer = await submit({ caller, operation: "approve", key, input: { request: name }, deadline });
     const { result } = answer.body;
     if (!isObject(result)) return answer;
-    if (result["status"] === "void") throw createEndedProblem(name, "void");
     return ok({ ...answer.body, request: name, result: result["result"] });
   });
   serve("GET", "/requests", async ({ request: { query }, caller, deadline }) =>

@@ -63,7 +63,7 @@ test("An approval exits with 1 if it fails in a list, or finds its request void"
   expect(await call("bob", "approve", { request }, "--dry-run")).toMatchObject({ status: 1 });
   expect(await call("bob", "approve", { request })).toMatchObject({
     status: 1,
-    out: expect.stringContaining("pay will not run"),
+    out: expect.stringMatching(/rejected at .*: CLOSED: /),
   });
 });
 

@@ -223,39 +223,79 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
   });
   afterAll(() => databases?.end());
 
+  /** Writes the next block of a copy. */
+  async function writeBlock(name: string, given: readonly { readonly receipt?: object }[]): Promise<void> {
+    const target = await databases.open(name);
+    const height = target.position.height + 1;
+    const transactions = given.map(({ receipt: _, ...each }, index) => ({ ...each, index, bytes: "AAAA" }));
+    const header = { parent: target.position.id, view: 1, producer: "p", time: 1 };
+    const receipts = given.map(({ receipt }) => ({ ok: true, ...receipt }));
+    const batch = new RowBatch(target.position, false);
+    batch.add({
+      height,
+      id: `block ${height}`,
+      header,
+      transactionCount: given.length,
+      transactions,
+      receipts,
+    } as never);
+    await target.write(batch);
+    await target.close();
+  }
+
+  test.skipIf(!isThere)("Scheduled calls differ from other transactions", async () => {
+    await writeBlock("calls", [
+      { id: "call", operations: [{ close: {} }], scheduledFor: 1_767_225_600_123 },
+      { id: "submitted", operations: [{ close: {} }] },
+    ]);
+    const calls = await databases.query(
+      "calls",
+      "SELECT id, scheduled_for FROM transactions JOIN cairn_calls USING (id)",
+    );
+    expect(JSON.stringify(calls)).toBe('[{"id":"call","scheduled_for":"2026-01-01T00:00:00.123Z"}]');
+  });
+
   test.skipIf(!isThere)(
-    "Scheduled calls and approvals that end a request as void differ from other transactions",
+    "Each transaction of a request shows its ending, also in a copy from before the table of endings",
     async () => {
-      const ended = (request: string) => ({
-        ok: true,
-        events: [{ requestEnded: { request, status: "void", operation: "sell" } }],
+      const [a, b, c, d] = [..."abcd"].map((letter) => letter.repeat(64));
+      const given = (request: string, missing: number) => ({ approvalGiven: { request, operation: "sell", missing } });
+      const ended = (request: string, status: string, reason?: string) => ({
+        requestEnded: { request, status, reason, operation: "sell" },
       });
-      const transactions = [
-        { id: "call", operations: [{ close: {} }], scheduledFor: 1_767_225_600_123 },
-        { id: "approval", operations: [{ approve: { request: "a" } }] },
-        { id: "demotion", operations: [{ setRoles: {} }] },
-      ].map((each, index) => ({ ...each, index, bytes: "AAAA" }));
-      const header = { parent: CHAIN, view: 1, producer: "p", time: 1 };
-      const target = await databases.open("calls");
-      const batch = new RowBatch(target.position, false);
-      const receipts = [{ ok: true }, ended("a"), ended("b")];
-      batch.add({ height: 0, id: "block", header, transactionCount: 3, transactions, receipts } as never);
-      await target.write(batch);
-      await target.close();
-      const calls = await databases.query(
-        "calls",
-        "SELECT id, scheduled_for FROM transactions JOIN cairn_calls USING (id)",
-      );
-      expect(JSON.stringify(calls)).toBe('[{"id":"call","scheduled_for":"2026-01-01T00:00:00.123Z"}]');
-      expect(
-        await databases.query(
-          "calls",
-          "SELECT outcome, request, operation FROM cairn_outcomes ORDER BY transaction_index",
-        ),
-      ).toEqual([
-        { outcome: "done", request: null, operation: null },
-        { outcome: "void", request: "a", operation: "sell" },
-        { outcome: "done", request: null, operation: null },
+      const send = (id: string, operation: object, ...events: unknown[]) => ({
+        id,
+        operations: [operation],
+        receipt: { events },
+      });
+      const readOutcomes = async () =>
+        (await databases.query("ends", "SELECT * FROM cairn_outcomes ORDER BY height, transaction_index, outcome")).map(
+          ({ id, outcome, request, ending, reason }) =>
+            [id, outcome, request?.[0], ending, reason].filter(Boolean).join(" "),
+        );
+      await writeBlock("ends", [
+        ...[a, b, c, d].map((request) => send(`open-${request[0]}`, { sell: {} }, given(request, 1))),
+        send("partial", { decline: { request: a } }),
+        send("void", { approve: { request: b } }, ended(b, "void")),
+        send("last", { approve: { request: c } }, given(c, 0)),
+        send("odd", { raw: {} }, "text", 7, null, { requestEnded: "x" }, ended("7", "void")),
+      ]);
+      const first = ["open-b void b void", "open-c executed later c executed", "open-d waiting d"];
+      const second = ["void void b void", "last executed c executed", "odd done"];
+      const before = ["open-a waiting a", ...first, "partial done", "partial waiting a", ...second];
+      expect(await readOutcomes()).toEqual(before);
+
+      const onTable = where === "SQLite" ? "" : " ON transactions";
+      for (const dropped of ["VIEW cairn_outcomes", "TABLE cairn_endings", `TRIGGER cairn_add_endings${onTable}`])
+        await databases.query("ends", `DROP ${dropped}`);
+      await writeBlock("ends", [
+        { id: "late", operations: [{ approve: { request: a } }], receipt: { ok: false, code: "TRANSACTION_FAILED" } },
+        send("sweep", { "cairn.requests": {} }, ended(a, "void", "CUT_OFF")),
+      ]);
+      const ending = "a void CUT_OFF";
+      expect(await readOutcomes()).toEqual([
+        ...[`open-a void ${ending}`, ...first, "partial done", `partial void ${ending}`, ...second],
+        ...[`late failed ${ending}`, "sweep done", `sweep void ${ending}`],
       ]);
     },
   );

@@ -83,8 +83,8 @@ export async function inspectHistory(
   const isOfKey = (operation: object): boolean =>
     JSON.stringify((Object.values(operation)[0] as { readonly key?: unknown }).key) === JSON.stringify(key);
   const answer = { key, ...found };
-  return printSearchResults(source, wanted, flags, answer, () =>
-    formatTransactionTable(found.transactions, (content) => ({
+  return printSearchResults(source, wanted, flags, answer, (requests) =>
+    formatTransactionTable(found.transactions, requests, (content) => ({
       ...content,
       operations: content.operations?.filter(isOfKey) ?? [],
     })),
@@ -108,7 +108,9 @@ async function inspectEntryHistory(
     const found = await searchBlockRange(source, { text }, range, showSearchProgress);
     const missing = `these transactions only mention ${toPrintable(text)}. The changes of the entry are unknown, because ${followed.error}`;
     const answer = { collection, key, ...found, complete: false, missing };
-    return printSearchResults(source, { text }, flags, answer, () => formatTransactionTable(found.transactions));
+    return printSearchResults(source, { text }, flags, answer, (requests) =>
+      formatTransactionTable(found.transactions, requests),
+    );
   }
   const { changes, next } = followed.value;
   const more = next !== undefined;

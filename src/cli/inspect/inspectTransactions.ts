@@ -4,7 +4,15 @@
 import type { TransactionAnswer } from "../../api/transactions.ts";
 import { describeProducerChange } from "../../application/producerChangeJson.ts";
 import { describeBytes } from "../../application/displayJson.ts";
-import { describeApprovalOutcomes, readWaitingRequests } from "../../application/approvalRequestSteps.ts";
+import {
+  describeApprovalOutcomes,
+  describeFailedApprovals,
+  formatRequestState,
+  listRequestIds,
+  requestStepsOf,
+} from "../../application/approvalRequestSteps.ts";
+import { describeRequestCall } from "../../application/requestCallText.ts";
+import { listOpenRequestIds, type RequestStates } from "../../inspect/source/requestStates.ts";
 import { explainMissingReceipts } from "../../inspect/source/missingHistoryMessages.ts";
 import {
   type Coverage,
@@ -46,7 +54,7 @@ export function parseHexPrefix(text: string, what: string): string {
 
 /** Summarizes a transaction's operations in one short line. */
 export function summarizeOperations({ operations, producerChange, payload, undecoded }: DecodedTransaction): string {
-  const asked = JSON.stringify(operations) ?? describeBytes(payload, undecoded);
+  const asked = describeRequestCall(operations?.[0]) ?? JSON.stringify(operations) ?? describeBytes(payload, undecoded);
   const text = toPrintable(producerChange ? `sets ${describeProducerChange(producerChange)}` : asked);
   return text.length > SUMMARY_MAX_LENGTH ? `${text.slice(0, SUMMARY_MAX_LENGTH)}...` : text;
 }
@@ -56,7 +64,8 @@ export async function inspectTx(source: ChainSource, digits: string, flags: Insp
   const { id, chainId, height, index, blockId, receipt, transaction } = found;
   // Show the status of the transaction's block, so "included" (not yet irreversible) becomes "pending".
   const status = found.status === "included" ? "pending" : found.status;
-  outputResult(flags, { ...found, status }, () => {
+  const requests = await source.findRequestStates(listOpenRequestIds(found));
+  outputResult(flags, { ...found, status, ...toRequestsField(requests) }, () => {
     const lines: [string, string][] = [
       ["transaction", id],
       ["status", height === undefined ? "waits for a block" : status],
@@ -70,7 +79,10 @@ export async function inspectTx(source: ChainSource, digits: string, flags: Insp
         "receipt",
         receipt === undefined ? "not held" : toPrintable(elideCiphertext(JSON.stringify(receipt))),
       ]);
-    for (const line of describeApprovalOutcomes(receipt)) lines.push(["outcome", toPrintable(line)]);
+    for (const line of describeApprovalOutcomes(receipt, (request) => requests[request]))
+      lines.push(["outcome", toPrintable(line)]);
+    for (const [request, state] of Object.entries(requests))
+      lines.push(["request", toPrintable(`${request}: ${formatRequestState(state)}`)]);
     if (transaction === undefined) return formatFields(lines);
     const { author = "nobody has signed it", operations, producerChange, payload, scheduledFor } = transaction;
     return formatFields([
@@ -94,6 +106,10 @@ export async function inspectTx(source: ChainSource, digits: string, flags: Insp
   );
 }
 
+function toRequestsField(requests: RequestStates): { readonly requests?: RequestStates } {
+  return Object.keys(requests).length === 0 ? {} : { requests };
+}
+
 /** Shows the height that a search has reached, if standard error is a terminal. */
 export function showSearchProgress(height: number | undefined): void {
   if (process.stderr.isTTY) process.stderr.write(`\r${height === undefined ? "" : `searches block ${height}`}\x1b[K`);
@@ -112,7 +128,9 @@ export async function inspectTransactions(source: ChainSource, flags: Flags["tra
     await resolveRangeFlags(source, flags, "irreversible", true),
     showSearchProgress,
   );
-  return printSearchResults(source, wanted, flags, answer, () => formatTransactionTable(answer.transactions));
+  return printSearchResults(source, wanted, flags, answer, (requests) =>
+    formatTransactionTable(answer.transactions, requests),
+  );
 }
 
 /**
@@ -124,15 +142,18 @@ export async function printSearchResults(
   source: ChainSource,
   wanted: SearchFilter,
   flags: RangeFlags,
-  answer: Coverage,
-  textOf: () => string,
+  answer: Coverage & { readonly transactions?: readonly FoundTransaction[] },
+  textOf: (requests: RequestStates) => string,
 ): Promise<ExitStatus> {
   const uncommitted = (flags.to ?? "head") === "head" ? await searchUncommittedBlocks(source, wanted) : [];
   const listed = uncommitted.slice(0, UNCOMMITTED_LISTED_MAX);
+  const requests = await source.findRequestStates(
+    [...listed, ...(answer.transactions ?? [])].flatMap(listOpenRequestIds),
+  );
   const newer =
     uncommitted.length === 0
       ? ""
-      : `In blocks that are not irreversible here yet (${listed.length} of ${uncommitted.length}):\n${formatTransactionTable(listed)}\n\nIrreversible:\n`;
+      : `In blocks that are not irreversible here yet (${listed.length} of ${uncommitted.length}):\n${formatTransactionTable(listed, requests)}\n\nIrreversible:\n`;
   const { next, missing, searched } = answer;
   const blocks = searched.from > searched.to ? "no blocks" : `irreversible blocks ${searched.from} to ${searched.to}`;
   const end =
@@ -141,7 +162,11 @@ export async function printSearchResults(
       : next !== undefined
         ? `there are older transactions: raise --limit if the list has reached it, or continue with --to ${next.to}`
         : `complete for ${blocks}`;
-  outputResult(flags, { ...answer, undecided: uncommitted }, () => `${newer}${textOf()}\n\n${end}`);
+  outputResult(
+    flags,
+    { ...answer, undecided: uncommitted, ...toRequestsField(requests) },
+    () => `${newer}${textOf(requests)}\n\n${end}`,
+  );
   if (missing === undefined) return EXIT.ok;
   return flags.json || flags.out !== undefined ? reportIncompleteOutput(missing) : EXIT.no;
 }
@@ -152,6 +177,7 @@ export async function printSearchResults(
  */
 export function formatTransactionTable(
   transactions: readonly FoundTransaction[],
+  requests: RequestStates,
   contentOf = (content: DecodedTransaction): DecodedTransaction => content,
 ): string {
   if (transactions.length === 0) return "none found";
@@ -160,14 +186,30 @@ export function formatTransactionTable(
     shortenId(id),
     formatUtcTime(time),
     authorName === undefined ? shortenId(transaction.author ?? "-") : toPrintable(authorName),
-    formatReceiptResult(receipt),
+    toPrintable(formatResult(receipt, transaction, requests)),
     summarizeOperations(contentOf(transaction)),
   ]);
   return formatTable(["HEIGHT", "TRANSACTION", "TIME", "AUTHOR", "RESULT", "DOES"], rows);
 }
 
-function formatReceiptResult(receipt: unknown): string {
+/** Says what a transaction has done, and what has become of its requests: "requested; now expired (UPGRADED)". */
+function formatResult(receipt: unknown, { operations }: DecodedTransaction, requests: RequestStates): string {
   if (receipt === undefined) return "unknown";
-  if (isSuccessReceipt(receipt) === false) return "no effect";
-  return readWaitingRequests(receipt).waiting === undefined ? "ok" : "waiting";
+  const steps = requestStepsOf(receipt);
+  const states = listRequestIds(receipt, operations).flatMap((request) => {
+    const own = steps.find((step) => step.request === request && step.status !== "waiting");
+    const state = own ?? requests[request];
+    return state === undefined || own?.status === "executed" ? [] : formatRequestState(state);
+  });
+  const [first, ...others] = new Set(states);
+  const now = first === undefined ? "" : `${first}${others.length === 0 ? "" : ", ..."}`;
+  if (steps.some(({ status }) => status === "waiting"))
+    return now === "waiting" ? now : `requested${now && `; now ${now}`}`;
+  const verdict =
+    isSuccessReceipt(receipt) === false
+      ? "no effect"
+      : describeFailedApprovals(receipt).length > 0
+        ? "not counted"
+        : "ok";
+  return `${verdict}${now && `; request ${now}`}`;
 }

@@ -8,7 +8,6 @@ import { parseTime } from "../input.ts";
 import { readAuthorFromFlags, replaceKeysWithNamesOnTty } from "../setup/keyNames.ts";
 import { printResult } from "../terminal.ts";
 import type { Flags } from "./commands.ts";
-import { hasFailedApproval } from "./submit.ts";
 
 export async function dryRunCommand(operation: object, flags: Flags["call"]): Promise<ExitStatus> {
   const { scheduled, idempotencyKey } = flags;
@@ -20,7 +19,7 @@ export async function dryRunCommand(operation: object, flags: Flags["call"]): Pr
   printResult(flags, answer, (each) =>
     replaceKeysWithNamesOnTty(formatDryRun(each).map(escapeForSingleLine).join("\n")),
   );
-  if (!answer.ok || hasFailedApproval(answer)) return EXIT.no;
+  if (!answer.ok || describeFailedApprovals(answer).length > 0) return EXIT.no;
   return answer.waiting === undefined ? EXIT.ok : EXIT.waiting;
 }
 

@@ -1,5 +1,6 @@
 /** Dry runs: a node runs a transaction without submitting it. */
-import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
+import { readVoidApproval, readWaitingRequests } from "../../application/approvalRequestSteps.ts";
+import { toTransactionFailure } from "../../application/failureCode.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
 import { type WithDeadline, readWithFailover, type ReadResult } from "../request/failoverReads.ts";
 import { isNonNegativeInteger, isObject } from "../../../base/jsonGuards.ts";
@@ -17,7 +18,9 @@ export function fetchDryRun(
       return { kind: "invalid" };
     const height = body["height"];
     if (height < minHeight) return { kind: "behind", height, minHeight };
-    return { kind: "value", value: { ...body, ...readWaitingRequests(body) } as never };
+    const voided = readVoidApproval(body);
+    const verdict = voided ? { ok: false, error: toTransactionFailure(voided) } : readWaitingRequests(body);
+    return { kind: "value", value: { ...body, ...verdict } as never };
   };
   const signed = author === undefined ? "" : `&author=${encodeURIComponent(author)}`;
   const scheduled = options.scheduled === true ? "&scheduled=true" : "";

@@ -1,12 +1,17 @@
 /**
- * Tells a repeated call what has become of the approval requests that it has opened or approved, because its receipt says
+ * Tells what has become of the approval requests that a transaction has opened or approved, because its receipt says
  * "waiting" for ever.
  */
-import { isNonNegativeInteger, isObject, isText } from "../../../base/jsonGuards.ts";
+import { isObject } from "../../../base/jsonGuards.ts";
 import { findExecution } from "../../../chain/outcomes/executedApproval.ts";
-import { REQUEST_QUERY } from "../../../chain/outcomes/keyedCalls.ts";
-import { type Ended, isUnexecutedEnd, replaceApproval, type Waiting } from "../../application/approvalRequestSteps.ts";
-import { fetchEndingTransaction } from "../approvalRequestHistory.ts";
+import {
+  type Ended,
+  parseRequestState,
+  replaceApproval,
+  updateRequestStep,
+  type Waiting,
+} from "../../application/approvalRequestSteps.ts";
+import { fetchEndingTransaction, fetchRequestRecord, type RunQuery } from "../approvalRequestHistory.ts";
 import type { ClientError } from "../errors.ts";
 import { createResponseParser, readWithFailover, WITHOUT_INITIAL_STATE } from "../request/failoverReads.ts";
 import type { HttpCaller } from "../request/httpRequest.ts";
@@ -14,8 +19,6 @@ import type { Patience } from "../request/retryUntil.ts";
 import { createAlreadyDoneError, type Placed } from "./outcome.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
-/** Runs a linearizable query, and returns its result. */
-type RunQuery = (name: string, input: object) => Promise<unknown>;
 
 /** The codes with which an application without version 2 of accounts refuses `requestStatus`. */
 const NO_SUCH_QUERY: ReadonlySet<string | undefined> = new Set([
@@ -25,50 +28,50 @@ const NO_SUCH_QUERY: ReadonlySet<string | undefined> = new Set([
   "QUERY_FAILED",
 ]);
 
+/** Whether a query has failed because the chain keeps no such record of requests. */
+export function lacksRequestRecords(error: unknown): boolean {
+  const { nodeCode, applicationCode } = (error as ClientError).details ?? {};
+  return applicationCode !== undefined || NO_SUCH_QUERY.has(nodeCode);
+}
+
 /**
- * Gives an outcome the results of the requests that have run since. A request that has ended otherwise stays in `waiting`
- * too, so that nobody takes it for done. Throws ClientError.
+ * Takes the requests that have run since out of `waiting`. A request that has ended otherwise is in `ended`, and stays
+ * in `waiting` too, so that nobody takes it for done. Throws ClientError.
+ * @param onExecuted receives the record of each request that has run
  */
-export async function updateRequests(
-  { waiting: steps = [], ...first }: Placed,
+export async function updateRequests<T extends Placed>(
+  { waiting: steps = [], ...placed }: T,
+  query: RunQuery,
+  onExecuted?: (request: string, record: Fields) => Promise<void>,
+): Promise<T> {
+  const [waiting, ended] = [[] as Waiting[], [] as Ended[]];
+  for (const step of steps) {
+    const record = await fetchRequestRecord(step.request, query, lacksRequestRecords);
+    const now = updateRequestStep(step, parseRequestState(record));
+    if (now.status === "executed") await onExecuted?.(step.request, record);
+    else if (now.status === "waiting") waiting.push(now);
+    else {
+      waiting.push(step);
+      ended.push(now);
+    }
+  }
+  return { ...placed, ...(waiting.length > 0 && { waiting }), ...(ended.length > 0 && { ended }) } as Placed as T;
+}
+
+/** Updates the requests of a repeated call, and gives it the results of those that have run. Throws ClientError. */
+export async function updateRepeatedCall(
+  first: Placed,
   query: RunQuery,
   caller: HttpCaller,
   patience: Patience,
 ): Promise<Placed> {
   let { result } = first.receipt as Fields;
-  const [waiting, ended] = [[] as Waiting[], [] as Ended[]];
-  for (const step of steps) {
-    const now = await readRequest(step.request, query);
-    const { status, missing, blockedBy, endHeight } = now;
-    // An application with version 1 of accounts can have its own query `requestStatus`, which lacks that height.
-    if (status === "executed" && endHeight !== undefined) {
-      const approval = now["approval"] ?? (await fetchApproval(step.request, now, caller, patience));
-      if (!isObject(approval)) throw createAlreadyDoneError(first);
-      result = replaceApproval(result, step.request, approval);
-      continue;
-    }
-    const isBlocked = isText(blockedBy);
-    const isCounted = status === "waiting" && isNonNegativeInteger(missing);
-    waiting.push({ ...step, ...(isCounted && { missing }), ...(isBlocked && { blockedBy }) });
-    // A request that only the present code blocks shows as void, but waits again under earlier code.
-    if (isUnexecutedEnd(status) && !isBlocked)
-      ended.push({ status: status as Ended["status"], request: step.request, operation: step.operation });
-  }
-  const receipt = { ...(first.receipt as { readonly ok: true }), result };
-  return { ...first, receipt, ...(waiting.length > 0 && { waiting }), ...(ended.length > 0 && { ended }) };
-}
-
-/** A chain before version 9 of the rules has only the application's own query. */
-async function readRequest(request: string, query: RunQuery): Promise<Fields> {
-  for (const name of [REQUEST_QUERY, "requestStatus"]) {
-    try {
-      return Object(await query(name, { request })) as Fields;
-    } catch (error) {
-      const { nodeCode, applicationCode } = (error as ClientError).details;
-      if (applicationCode === undefined && !NO_SUCH_QUERY.has(nodeCode)) throw error;
-    }
-  }
-  return {};
+  const updated = await updateRequests(first, query, async (request, record) => {
+    const approval = record["approval"] ?? (await fetchApproval(request, record, caller, patience));
+    if (!isObject(approval)) throw createAlreadyDoneError(first);
+    result = replaceApproval(result, request, approval);
+  });
+  return { ...updated, receipt: { ...(first.receipt as { readonly ok: true }), result } };
 }
 
 /** Before version 9 of the rules, only the block of the last approval has a request's result. */

@@ -2,7 +2,7 @@
 import { indentJson } from "../../../base/indentedJson.ts";
 import type { DryRunAnswer } from "../../api/dryRun.ts";
 import { parseStrictJson } from "../../application/parseJson.ts";
-import { readWaitingRequests } from "../../application/approvalRequestSteps.ts";
+import { readVoidApproval, readWaitingRequests } from "../../application/approvalRequestSteps.ts";
 import { buildPageRoute, buildRequestPath } from "../pageRoutes.ts";
 import { fetchJson, postJson } from "../nodeApi.ts";
 import {
@@ -111,7 +111,7 @@ async function executeDryRun(name: string, input: unknown, as: string): Promise<
   const author = await resolveAuthorKey(as);
   const request = buildRequestPath("/v1/dry-run" as string, { author } as never);
   const answer = (await postJson(request, { [name]: input })) as DryRunAnswer;
-  const { error, result, events, scheduled, steps, warning, height, changes } = answer;
+  const { error = readVoidApproval(answer), result, events, scheduled, steps, warning, height, changes } = answer;
   const facts: [string, Child][] = [];
   if (result !== undefined) facts.push(["result", renderFullValue(result)]);
   if (events.length > 0) facts.push(["events", createElement("div", "", ...renderEvents(answer))]);

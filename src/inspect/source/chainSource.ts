@@ -44,6 +44,9 @@ import type { ChainDirectory } from "../chainDirectory.ts";
 import type { BlockView, ProofAnswer } from "../../node/reads/types.ts";
 import { getTransactionJsonFormat } from "../../runtime/loading/applicationByName.ts";
 import type { ProducersProof } from "../../client/light/index.ts";
+import { toRunQuery } from "../../client/approvalRequestHistory.ts";
+import { lacksRequestRecords } from "../../client/submit/requestUpdates.ts";
+import { fetchRequestStates, readRequestStates, type RequestStates } from "./requestStates.ts";
 import { withAuthorName } from "./authorNames.ts";
 import { fetchProducerChangeProofs } from "./producerChangeProofs.ts";
 import { type VoteRecordJson, toVoteRecordJson } from "./voteRecordJson.ts";
@@ -104,6 +107,8 @@ export interface ChainSource extends Disposable {
   findTransaction(id: string): Promise<TransactionAnswer | undefined>;
   /** One page of a search, as `GET /v1/transactions` gives it. */
   searchTransactions(query: SearchQuery): Promise<SearchAnswer>;
+  /** Finds the present state of approval requests. */
+  findRequestStates(requests: readonly string[]): Promise<RequestStates>;
   getProducerHistory(): Promise<ProducerHistoryAnswer>;
   /** Lists the blocks of abandoned forks, newest first. */
   listLostBlocks(): Promise<readonly LostBlock[]>;
@@ -219,6 +224,7 @@ export function createDirectorySource(chain: ChainDirectory): ChainSource {
       const page = await runTransactionSearch(search, query, form);
       return { ...page, transactions: await Promise.all(page.transactions.map((each) => withAuthorName(chain, each))) };
     },
+    findRequestStates: (requests) => readRequestStates(chain, requests),
     getProducerHistory: () => history.getHistory(),
     listLostBlocks: async () => loadLostBlocks().map(({ block }) => block),
     async addLostBlockOutcomes(block) {
@@ -349,6 +355,12 @@ export function createHttpSource(client: CairnClient): ChainSource {
     getForks: forks,
     findTransaction: (id) => ignoreNotFound(callRoute(client, transactionRoute, { params: { id } })),
     searchTransactions: (query) => callRoute(client, searchTransactionsRoute, { query }),
+    findRequestStates: (requests) =>
+      fetchRequestStates(
+        requests,
+        toRunQuery((path) => client.get(path)),
+        lacksRequestRecords,
+      ),
     getProducerHistory: () => callRoute(client, producerHistoryRoute, {}),
     listLostBlocks: async () => (await callRoute(client, lostBlocksRoute, {})).blocks,
     addLostBlockOutcomes: async (lost) =>

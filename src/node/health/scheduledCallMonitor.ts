@@ -12,6 +12,7 @@ import type { Ledger } from "../../../chain/ledger.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
 import type { NodeStatus } from "../../api/node.ts";
 import { JOB_OPERATION, listJobs } from "../../application/jobs/jobRecords.ts";
+import { describeRequestCall } from "../../application/requestCallText.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import { toDisplayValue } from "../../application/displayJson.ts";
 import type { Logger } from "../../system/logging.ts";
@@ -129,7 +130,10 @@ function* findFailures({ block, execution }: BlockNode): Generator<CallFailure> 
 }
 
 function describeCall(payload: Uint8Array): string {
-  const [operation, input] = Object.entries(Object(toDisplayValue(payload)) as Record<string, unknown>)[0] ?? [""];
+  const call = Object(toDisplayValue(payload)) as Record<string, unknown>;
+  const purpose = describeRequestCall(call);
+  if (purpose !== undefined) return `the call to ${purpose}`.slice(0, NAME_MAX);
+  const [operation, input] = Object.entries(call)[0] ?? [""];
   if (operation === MIGRATION_CALL.name) return "the migration";
   const { name, id } = Object(input) as Record<string, unknown>;
   const isJob = operation === JOB_OPERATION && typeof name === "string";

@@ -15,6 +15,7 @@ import { IDEMPOTENCY_KEY } from "../../../chain/outcomes/keyedCalls.ts";
 import { REMOVE_KEYS_OPERATION } from "../../application/legacy/usedKeys.ts";
 import { PLAIN_FORM } from "../../application/json.ts";
 import { JOB_OPERATION } from "../../application/jobs/jobRecords.ts";
+import { REQUESTS_OPERATION } from "../../application/requestCallText.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import type { Clock } from "../../system/clock.ts";
 import type { OperationStatistics } from "./operationStatistics.ts";
@@ -27,8 +28,13 @@ import { listTopConsumers, SCHEDULED_PAYER, USAGE_WINDOW_MS, UsageWindow } from 
 const TOP_ENTRIES_MAX = 5;
 /** The label for payloads that are not an application operation, such as producer changes. */
 const OTHER_OPERATION = "(other)";
-/** Built-in operations that execute one batch of a background job, a migration or a removal of idempotency keys. */
-const PIECE_OPERATIONS: readonly string[] = [JOB_OPERATION, MIGRATION_CALL.name, REMOVE_KEYS_OPERATION];
+/** Built-in operations that execute one batch of background work. */
+const PIECE_OPERATIONS: readonly string[] = [
+  JOB_OPERATION,
+  MIGRATION_CALL.name,
+  REMOVE_KEYS_OPERATION,
+  REQUESTS_OPERATION,
+];
 
 interface UsageHost {
   readonly clock: Pick<Clock, "now">;

@@ -204,7 +204,7 @@ test("With the option inbox, tools show previews, the outcome of each approval, 
   const page = await browser.newPage();
   await signIn(page, url);
   await page.goto(`${url}/#/tx/${list.id}`);
-  expect(await page.innerText("h2.outcome.bad")).toBe("1 of the approvals changed nothing");
+  expect(await page.innerText("h2.outcome.bad")).toBe("1 of the approvals did not count");
   await page.click('main a:has-text("good")');
   await page.waitForSelector('td:has-text("approved by north/ann, north/bob")');
   await page.goto(`${url}/#/requests`);

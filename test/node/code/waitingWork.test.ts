@@ -484,8 +484,11 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
     const query = async (name: string, input: never) =>
       /request/.test(name) ? after.query.requestStatus(input) : null;
     const gateway = { query } as never;
-    const repeatCall = () => updateRequests({ receipt: {}, waiting: [{ request }] }, query);
-    expect(await repeatCall()).toEqual({ receipt: {}, waiting: [{ request, blockedBy: "INVALID_INPUT" }] });
+    const repeatCall = () => updateRequests({ receipt: {}, waiting: [{ request, status: "waiting" }] }, query);
+    expect(await repeatCall()).toEqual({
+      receipt: {},
+      waiting: [{ request, status: "waiting", missing: 1, blockedBy: "INVALID_INPUT" }],
+    });
 
     const caller = { mayCall: () => true, signer: {} } as never;
     const check = (input: object) =>
