@@ -33,9 +33,14 @@ export async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-/** Rewrites the word order of `inspect`, which commander cannot parse directly. */
+/**
+ * Rewrites the word order of `inspect`, which commander cannot parse directly, and adds a default `list`. With its own
+ * default command, commander would take a misspelt subcommand for an argument.
+ */
 function normalizeArguments(argv: readonly string[], { commands }: Command): readonly string[] {
   const [first, ...rest] = argv;
+  if ((first === "requests" || first === "accounts") && /^(?:$|--(?!help$))/.test(rest[0] ?? ""))
+    return [first, "list", ...rest];
   const command = commands.find((each) => each.name() === first);
   return command?.name() === "inspect" ? ["inspect", ...moveSubcommandFirst(rest, command)] : argv;
 }

@@ -34,9 +34,13 @@ function formatDryRun(answer: DryRun): string[] {
   const success =
     answer.result === undefined ? "it would succeed" : `it would succeed with ${stringify(answer.result)}`;
   const waits = answer.waiting?.map(({ operation }) => `it would wait for approvals: ${operation} was not tried`);
+  return [...(waits ?? [success]), ...describeFailedApprovals(answer), ...formatEffects(answer), ...end];
+}
+
+/** Returns a line for each event, changed entry and scheduled call of a dry run. */
+export function formatEffects(answer: Pick<DryRun, "events" | "changes" | "scheduled">): string[] {
+  const { stringify } = JSON;
   return [
-    ...(waits ?? [success]),
-    ...describeFailedApprovals(answer),
     ...answer.events.map((event) => `emits ${stringify(event)}`),
     ...answer.changes.map(({ collection, key, before, after, oldForm }) => {
       const entry = `${collection} ${stringify(key)}`;
@@ -46,6 +50,5 @@ function formatDryRun(answer: DryRun): string[] {
       return `changes ${entry}: ${stored} -> ${stringify(after)}`;
     }),
     ...answer.scheduled.map(({ at, operation }) => `schedules ${stringify(operation)} for ${formatUtcTime(at)}`),
-    ...end,
   ];
 }
