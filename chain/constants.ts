@@ -89,3 +89,6 @@ export const UNFLUSHED_MAX_TRANSACTIONS = 200_000;
 
 /** Maximum size of a packed application, which is sent between nodes in a single frame. */
 export const PACKED_CODE_MAX_BYTES = 4 * 1024 * 1024;
+
+/** Latest time that the nonce of a scheduled call can hold, ms. It is in the year 10889. */
+export const SCHEDULED_TIME_MAX = 2 ** 48 - 1;

@@ -7,8 +7,6 @@ import { NONCE_BYTES } from "../constants.ts";
 import { decodeTransaction, type Transaction } from "./transaction.ts";
 
 export const SCHEDULED_EXPIRY = 1;
-/** Latest time that the nonce can hold, ms. It is in the year 10889. */
-export const SCHEDULED_TIME_MAX = 2 ** 48 - 1;
 
 /** The position of the transaction that scheduled a call. */
 export interface CallOrigin {

@@ -15,7 +15,7 @@ import { findDueCalls, type NextCall } from "./calls/nextCalls.ts";
 import { consumeCapacity } from "./calls/scheduleCapacity.ts";
 import { BudgetedState } from "./executionBudget.ts";
 import { recordFailedCall } from "./failedCalls.ts";
-import { decodeFailure } from "./failureReceipt.ts";
+import { decodeFailure, isFailureReceipt } from "./failureReceipt.ts";
 import { encodeCallTransaction } from "./schedule.ts";
 
 export interface ScheduleContext extends SchedulerContext {
@@ -169,6 +169,8 @@ export class BlockCallSchedule {
     this.#index = index;
     this.#running = call;
     this.#isCallPhaseOver ||= call === undefined;
+    // A repeated idempotency key is answered without an attempt, and must not keep the previous transaction's follow-up.
+    this.#scheduler.beginCaller({ index });
     if (call === undefined) return;
     const { state, height, time, capWaitsMs } = this.#setting;
     dequeueCall(state, call, { height, time, index, capWaitsMs }, call.steps);
@@ -187,6 +189,10 @@ export class BlockCallSchedule {
   /** See {@link CallScheduler.checkpointCallCount}. */
   checkpointCallCount(): () => void {
     return this.#scheduler.checkpointCallCount();
+  }
+
+  onSubmissionEnded(receipt: Uint8Array): void {
+    if (isFailureReceipt(receipt)) this.#scheduler.onSubmissionFailed();
   }
 
   onCallEnded(call: NextCall, id: string, receipt: Uint8Array, steps: number): void {

@@ -15,7 +15,7 @@ import { type OutcomeRecord, readRecords, type RecordReader, writeRecord } from 
 const RECEIPT_LEVELS = 8;
 
 /**
- * Finds the record of a request's end. Its `receipt` is JSON with the `status`, and with the other fields of the approval
+ * Finds the record of a request's end. Its `receipt` is JSON with the `status` and its `reason`, or with the other fields of the approval
  * if that has run the operation. Its `hash` is that of the operation with the input that the event names.
  */
 export function findRequestRecord(state: RecordReader, request: string): OutcomeRecord | undefined {
@@ -30,12 +30,12 @@ export function recordEndedRequests(state: StateAccess, receipt: Uint8Array, get
   if (!Array.isArray(events) || findNonJsonValueAt(json, -RECEIPT_LEVELS) !== undefined) return;
   const ends = new Map(events.map((event) => readEnd(toFields(event))).map((end) => [end["request"], end]));
   const executions = indexExecutions(result);
-  for (const { request, status, approvedBy, operation, input } of ends.values()) {
+  for (const { request, status, reason, approvedBy, operation, input } of ends.values()) {
     if (!isHexId(request) || typeof status !== "string" || typeof operation !== "string") continue;
     const approval = status === "executed" && { approvedBy, missing: 0, ...executions.get(request) };
     const hash = hashOperations([{ name: operation, value: input }]);
     const place = getPlace();
-    const record = { ...place, hash, receipt: utf8(JSON.stringify({ status, request, ...approval })) };
+    const record = { ...place, hash, receipt: utf8(JSON.stringify({ status, request, reason, ...approval })) };
     writeRecord(state, `r${request}`, record, place.time);
   }
 }

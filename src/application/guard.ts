@@ -111,6 +111,8 @@ export interface Guard<P, Input, Added extends object, Result = never> {
   readonly mistake?: string;
   /** @internal In `accounts/v1`, the roles with which several accounts of one organisation approve a call. */
   readonly countedRoles?: readonly string[];
+  /** @internal Marks an operation of a library that an application can replace by its own of the same name. */
+  readonly givesWay?: true;
   /** Type for clients; the field does not exist at run time. */
   readonly result?: Result;
 }

@@ -8,6 +8,7 @@ const LIBRARY_COLLECTIONS = [
   ACCOUNTS_2,
   [...ACCOUNTS_2, "requestDigests", "requestCounts"],
   [...ACCOUNTS_2, "keptRequests"],
+  [...ACCOUNTS_2, "unreleasedRequests"],
   ["documentRecords", "documentChanges", "documentCounters", "documentNodes"],
 ];
 /** The events of Cairn's libraries, by a collection that comes with them. */

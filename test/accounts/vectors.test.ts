@@ -248,8 +248,8 @@ it("Version 2 of accounts gives the same receipts and states in every release", 
   full.send("o0a", { addOrganisation: { name: "more", ...founding("More", "x", "y") } });
   vectors.push(full.approve(...names.slice(1, 51).map((name) => `${name}a`)).vector);
 
-  // `UNCONFIRMED` needs version 9 of the rules.
-  expect(new Set([...chain.codes, ...full.codes, "UNCONFIRMED"])).toEqual(new Set([...V2_FAILURES, "INVALID_INPUT"]));
+  const ofRules9 = ["DEADLINE_PASSED", "NO_RELEASE", "NOT_SUSPENDED", "SUSPENDED", "UNCONFIRMED"];
+  expect(new Set([...chain.codes, ...full.codes, ...ofRules9])).toEqual(new Set([...V2_FAILURES, "INVALID_INPUT"]));
   expect(vectors).toEqual([
     "receipts f4ea7bbd4f2bec7d, state 78ca9617ad154cef, 214 accesses",
     "receipts 9bf3e266c8181d36, state bead9368d786790d, 2873 accesses",

@@ -3,9 +3,10 @@
  * must not change.
  */
 import { utf8 } from "../../../base/bytes.ts";
-import { SCHEDULED_TIME_MAX, encodeScheduledNonce, readDueTimeFromNonce } from "../../block/scheduledCall.ts";
+import { encodeScheduledNonce, readDueTimeFromNonce } from "../../block/scheduledCall.ts";
+import { SCHEDULED_TIME_MAX } from "../../constants.ts";
 import type { ChainLimits } from "../../genesis.ts";
-import { MISSED_RUN_RULES } from "../../versions.ts";
+import { FOLLOW_UP_RULES, MISSED_RUN_RULES } from "../../versions.ts";
 import type { ApplicationRefusal, CallTerms, Scheduler, StateAccess } from "../application.ts";
 import { removeFailedCall } from "../failedCalls.ts";
 import { findCallByKey, CHAIN_PARTY, toRunningCall, isCallKind, type WaitingCall } from "../schedule.ts";
@@ -56,12 +57,12 @@ export class CallScheduler {
   /** Number of calls that the caller has scheduled. */
   #ordinal = 0;
   /**
-   * True until the transaction changes the schedule. Only its first change may schedule a repetition that survives a
+   * True until the transaction changes the schedule. Only its first change may schedule a call that survives a
    * rollback.
    */
   #isScheduleUnchanged = true;
-  /** The next run of a repeating call, which stays scheduled even if the current run fails. */
-  #repetition: WaitingCall | undefined;
+  /** The call that stays scheduled if the transaction fails: the next run of a repeating call, or a follow-up. */
+  #lastingCall: WaitingCall | undefined;
 
   /**
    * The scheduler API given to the application. Until {@link beginCaller} is called, calls are scheduled on behalf of the
@@ -81,7 +82,7 @@ export class CallScheduler {
     this.#caller = caller;
     this.#ordinal = 0;
     this.#isScheduleUnchanged = true;
-    this.#repetition = undefined;
+    this.#lastingCall = undefined;
   }
 
   /** @returns a function that restores the caller's count of scheduled calls to its current value */
@@ -96,12 +97,19 @@ export class CallScheduler {
    */
   onCallFailed(call: WaitingCall): WaitingCall | undefined {
     const { plannedAt } = toRunningCall(call);
-    if (this.#repetition === undefined) return { ...call, plannedAt };
+    if (this.#lastingCall === undefined) return { ...call, plannedAt };
     this.#ordinal = 0;
-    this.#add(this.#repetition);
+    this.#add(this.#lastingCall);
     const key = `${call.key}@${plannedAt}`;
     removeFailedCall(this.#setting.state, key);
     return findCallByKey(this.#setting.state, key) ? undefined : { ...call, key, plannedAt, hasRepeated: true };
+  }
+
+  /** Reschedules the follow-up of a submitted transaction that has failed [Q10]. */
+  onSubmissionFailed(): void {
+    if (this.#lastingCall === undefined) return;
+    this.#ordinal = 0;
+    this.#add(this.#lastingCall);
   }
 
   get #origin(): ScheduleChangeContext & { readonly ordinal: number } {
@@ -157,13 +165,14 @@ export class CallScheduler {
       return makeTooManyCallsError(placed.error);
     }
     if (replaced !== undefined) dequeueCall(state, replaced, this.#origin);
-    else if (hasShares) removeFailedCall(state, key);
+    const isNewKey = replaced === undefined && hasShares && removeFailedCall(state, key) === undefined;
     const plannedAt = Math.max(0, Math.ceil(at));
     const isLate = placed.value.kind === "flexible" && plannedAt < readDueTimeFromNonce(placed.value.nonce);
     const scheduledAt = rules >= MISSED_RUN_RULES && !isRepetition && plannedAt < time ? time : undefined;
     const added = isLate ? { ...placed.value, plannedAt, scheduledAt } : placed.value;
     const repeats = isRepetition && added.kind === "flexible" && this.#isScheduleUnchanged;
-    if (repeats) this.#repetition = added;
+    const isFollowUp = terms.repeats === true && rules >= FOLLOW_UP_RULES && !parent && kind === "background";
+    if (repeats || (isFollowUp && isNewKey && this.#isScheduleUnchanged)) this.#lastingCall = added;
     this.#add(added);
     return undefined;
   }

@@ -39,7 +39,7 @@ export interface ApprovalOptions {
    * which is also the default.
    */
   readonly atLeast?: number | ((all: number) => number);
-  /** Time after which a request expires, ms. Default: a week. */
+  /** Time after which a request expires, ms. Default: a week, unless the request has a `deadline`. */
   readonly withinMs?: number;
 }
 

@@ -5,15 +5,13 @@
  * Earlier code and earlier rules record no such grant. So their accounts count as before, and the checks read nothing.
  */
 import { CONFIRMATION_RULES } from "../../../chain/versions.ts";
-import { type CallContext, fail, type Guard } from "../../application/index.ts";
-import { markAsPlain } from "../../application/guard.ts";
+import type { CallContext } from "../../application/index.ts";
 import { peek } from "../../application/libraryEntries.ts";
 import { getExecutionContext } from "../../application/running/operations.ts";
 import { library } from "../../application/libraryMode.ts";
 import { countApprovals, isPartyMember } from "./approvalParties.ts";
 import { getAccount } from "./members.ts";
 import {
-  type AccountParts,
   ADMIN,
   type Approver,
   type Caller,
@@ -74,20 +72,6 @@ function storeGrants(state: State, name: string, grants: readonly Grant[]): Conf
 function describeConfirmation(name: string, admin: string, roles: readonly string[]): string {
   const call = `confirmRoles(${JSON.stringify({ account: name, roles })})`;
   return `in approvals, ${name} counts as ${admin} until another administrator calls ${call}`;
-}
-
-/** Wraps the guard of `confirmRoles`. Under earlier rules, the call fails as on a node whose library lacks it. */
-export function requireConfirmationRules<Input, Added extends object>(
-  guard: Guard<AccountParts, Input, Added>,
-  application: string,
-): Guard<AccountParts, Input, Added> {
-  return markAsPlain<typeof guard>({
-    ...guard,
-    run: (call, state, context, next) =>
-      getExecutionContext(context).rules < CONFIRMATION_RULES
-        ? fail("INVALID_INPUT", `not what ${call.name} takes in this version of ${application}`)
-        : guard.run(call, state, context, next),
-  });
 }
 
 /** Confirms the grants of other administrators. The input has the roles, so that no later grant is confirmed unseen. */

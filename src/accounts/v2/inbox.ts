@@ -9,6 +9,7 @@ import {
   type Approval,
   approveRequest,
   approveGuard,
+  failIfVoid,
   findRequestBlocker,
   runWithApprovals,
   type Voided,
@@ -17,15 +18,14 @@ import { findLoginSigner, findSigner, requireSigner } from "./members.ts";
 import { countApprovals } from "./approvalParties.ts";
 import {
   listValidApprovals,
-  endIfExpiredOrVoid,
-  type FindObstacle,
   hasFreePlace,
   isApprovalNeeded,
   isSecondLogin,
-  PAGE_SIZE,
   listRemainingParties,
   requireWaitingRequest,
 } from "./approvalRequests.ts";
+import { type FindObstacle, PAGE_SIZE } from "./requestViews.ts";
+import { endIfExpiredOrVoid } from "./unwatchedRequests.ts";
 import { failUnconfirmed, findSharedAdmin, type SharedAdmin } from "./confirmations.ts";
 import {
   type AccountParts,
@@ -105,7 +105,7 @@ function approveEach(
 ): ApprovalOutcome[] {
   const run = (request: string): ApprovalOutcome => {
     // Look up the signer each time, because an earlier request in the list may have revoked the approver's role or key.
-    const approval = approveRequest(request, requireSigner(state, context), state, context);
+    const approval = approveRequest(request, requireSigner(state, context), state, context, true);
     if (approval.status === "void") return approval;
     if (approval.status === "waiting") return { request, status: "waiting", missing: approval.missing };
     return { request, status: "executed", ...(approval.result !== undefined && { result: approval.result }) };
@@ -150,7 +150,7 @@ function previewRequest(id: string, state: State, context: CallContext): Approva
   }
   if (!isComplete() && unconfirmed) failUnconfirmed(unconfirmed, state);
   if (!isComplete()) failOperation("APPROVALS_MISSING", "the parties have too few accounts that could approve");
-  return runWithApprovals(id, request, approvals, state, context);
+  return failIfVoid(runWithApprovals(id, request, approvals, state, context));
 }
 
 function* listSignersInParty({ organisations, roles, account }: NamedParty, state: View): Generator<Signer> {

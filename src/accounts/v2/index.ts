@@ -20,6 +20,7 @@ export {
   type Approved,
   approvedBy,
   type Policy,
+  type RequestOptions,
   type Voided,
 } from "./guards.ts";
 export type { ConfirmationNotice } from "./confirmations.ts";
@@ -27,7 +28,8 @@ export type { ApprovalOutcome, InboxOperations } from "./inbox.ts";
 export type { LoginOperations } from "./logins.ts";
 export type { Founding } from "./members.ts";
 export type { ApprovalOptions, Party } from "./approvalParties.ts";
-export type { PendingPage, RequestView, WaitingRequest } from "./approvalRequests.ts";
+export type { PendingPage, RequestView, WaitingRequest } from "./requestViews.ts";
+export type { ReleaseContext, ReservationOptions, ReserveContext } from "./reservations.ts";
 export { disclosed, requireSealed, type SealedTerms } from "./sealed.ts";
 export { type Disclosure, isSealed, type Sealed } from "./sealedFormat.ts";
 export type {
@@ -35,9 +37,11 @@ export type {
   AccountFailure,
   AccountParts,
   Caller,
+  Cancellation,
   Grant,
   LoginFailure,
   LoginService,
   Organisation,
+  UnreleasedRequest,
 } from "./state.ts";
 export { keepRequests } from "./upgrades.ts";

@@ -5,7 +5,8 @@
  */
 import type { CallContext, DefinedApplication, Guard } from "../../application/index.ts";
 import { object, shape, type Shape, someOf, text } from "../v1/shapes.ts";
-import { changeAccount, requireKeysNotReserved, startVoidRequestsJob } from "./approvalRequests.ts";
+import { changeAccount, sweepOrganisation } from "./accountChanges.ts";
+import { requireKeysNotReserved } from "./approvalRequests.ts";
 import { type Approval, createApprovalGuard } from "./guards.ts";
 import {
   findDemotion,
@@ -14,6 +15,7 @@ import {
   LOGIN_SERVICE_PREFIX,
   registerKey,
   requireNewKey,
+  requireNotSuspended,
 } from "./members.ts";
 import {
   type AccountParts,
@@ -117,15 +119,18 @@ export function addLogins(
   const login = object({ pseudonym: pseudonymShape, roles, key, expiresAt: timeShape });
   application
     .failures(...LOGIN_FAILURES)
-    .operation("setLoginService", object({ key, roles }), setGuard, (input, state, { caller: { organisation } }) => {
+    .operation("setLoginService", object({ key, roles }), setGuard, (input, state, context) => {
+      const { organisation } = context.caller;
       const kept = findKeptService(state, organisation, input.key);
       if (!kept) registerKey(state, LOGIN_SERVICE_PREFIX + organisation, input.key);
       const service = kept ? { ...kept, ...input, ...findDemotion(kept, input.roles) } : input;
-      if (replaceLoginService(state, organisation, service)) startVoidRequestsJob(organisation, state);
+      if (replaceLoginService(state, organisation, service))
+        sweepOrganisation(organisation, organisation, state, context);
     })
-    .operation("removeLoginService", object({}), removeGuard, (_, state, { caller: { organisation } }) => {
+    .operation("removeLoginService", object({}), removeGuard, (_, state, context) => {
+      const { organisation } = context.caller;
       if (!replaceLoginService(state, organisation)) failOperation("NO_KEY", `${organisation} has no login service`);
-      startVoidRequestsJob(organisation, state);
+      sweepOrganisation(organisation, organisation, state, context);
     })
     .operation("registerLogin", login, serviceGuard, registerLogin);
 }
@@ -160,6 +165,7 @@ function registerLogin(
   const before = state.namedAccounts.get(name);
   if (before !== undefined && before.loginService === undefined)
     failOperation("NAME_TAKEN", `${name} has its own keys, so a login service cannot give it one`);
+  if (before !== undefined) requireNotSuspended(name, before);
   // A browser can keep its key from login to login, so that `authorNames` does not grow with each of them.
   if (state.authorNames.get(key)?.name !== name) {
     requireKeysNotReserved([key], { name, organisation, roles }, state, context);

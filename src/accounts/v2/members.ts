@@ -40,7 +40,7 @@ export function findSigner(state: View, key: string, now?: Clock): Signer | unde
   const name = peek(state.authorNames, key)?.name;
   if (name === undefined) return undefined;
   const account = peek(state.namedAccounts, name);
-  if (account === undefined) return undefined;
+  if (account === undefined || account.suspended) return undefined;
   if (account.keys[0] !== key && !account.keys.includes(key))
     return now && account.logins?.some((each) => each.key === key && now.time < each.expiresAt)
       ? findLoginSigner(state, name, account, key)
@@ -93,6 +93,10 @@ export function requireOwnKeys({ loginService }: Account): void {
     failOperation("LOGIN_ACCOUNT", "this account gets keys and roles only by logins; make another with addAccount");
 }
 
+export function requireNotSuspended(name: string, { suspended }: Account): void {
+  if (suspended) failOperation("SUSPENDED", `${suspended.by} has suspended ${name}; liftSuspension ends that`);
+}
+
 export function requireSigner(state: View, context: Clock & { readonly author: string }): Signer {
   return findSigner(state, context.author, context) ?? failUnauthorizedKey(state, context.author);
 }
@@ -102,7 +106,9 @@ function failUnauthorizedKey(state: View, key: string): never {
     state.authorNames.get(key) ?? failOperation("NO_ACCOUNT", "the key that has signed belongs to no account");
   if (name.startsWith(LOGIN_SERVICE_PREFIX))
     failOperation("NO_ACCOUNT", "the key of a login service can only call registerLogin");
-  if (getAccount(state, name).loginService !== undefined)
+  const account = getAccount(state, name);
+  requireNotSuspended(name, account);
+  if (account.loginService !== undefined)
     failOperation("LOGIN_ENDED", `this login of ${name} has ended; sign in again`);
   return failOperation("KEY_REPLACED", `this key does not sign for ${name} any more`);
 }
@@ -113,8 +119,8 @@ export function toCaller(signer: Signer): Caller {
 }
 
 /**
- * Returns the roles that a signer has held ever since it signed; undefined if its key is not valid any more. What a
- * login has signed outlasts its expiry, but neither its account nor its service.
+ * Returns the roles that a signer has held ever since it signed; undefined if it has lost its key or was suspended. A
+ * login's approval outlasts its expiry, but neither its account nor its service.
  */
 export function listRetainedRoles(state: View, signer: Signer): string[] | undefined {
   const { name, key, demotions } = signer;
@@ -122,7 +128,9 @@ export function listRetainedRoles(state: View, signer: Signer): string[] | undef
   if (roles === undefined) return undefined;
   const hasEnded =
     signer.loginService === undefined ? findSigner(state, key) === undefined : !state.namedAccounts.get(name)?.active;
-  return hasEnded ? undefined : dropLostRoles(roles, getAccount(state, name), demotions);
+  if (hasEnded) return undefined;
+  const account = getAccount(state, name);
+  return demotions < (account.lastSuspension ?? 0) ? undefined : dropLostRoles(roles, account, demotions);
 }
 
 export function getAccount({ namedAccounts, organisations }: View, name: string): Account {

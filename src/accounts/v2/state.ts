@@ -32,6 +32,7 @@ export interface Caller<Role extends string = string> extends Caller1<Role> {
 export const FAILURES = [
   "ALREADY_APPROVED",
   "APPROVALS_MISSING",
+  "DEADLINE_PASSED",
   "INPUT_TOO_LARGE",
   "KEY_IN_USE",
   "KEY_REPLACED",
@@ -42,13 +43,16 @@ export const FAILURES = [
   "NO_APPROVAL",
   "NO_KEY",
   "NO_ORGANISATION",
+  "NO_RELEASE",
   "NO_REQUEST",
   "NO_RIGHT",
   "NOT_A_PARTY",
+  "NOT_SUSPENDED",
   "OTHER_ORGANISATION",
   "OWN_ACCOUNT",
   "PARTIES_CHANGED",
   "REQUEST_ENDED",
+  "SUSPENDED",
   "TOO_FEW_ADMINS",
   "TOO_MANY_KEYS",
   "TOO_MANY_ORGANISATIONS",
@@ -97,8 +101,12 @@ export interface Grant {
 export interface Account<Role extends string = string> extends Account1<Role> {
   /** The grants that no second administrator has confirmed; absent for none. In approvals, they count as their authors. */
   readonly unconfirmed?: readonly Grant[];
-  /** Number of times that the account has lost roles; absent for none. */
+  /** Present while the account is suspended: by which administrator, and the keys that return with the lifting. */
+  readonly suspended?: { readonly by: string; readonly keys: readonly string[] };
+  /** Number of times that the account has lost roles or was suspended; absent for none. */
   readonly demotions?: number;
+  /** The value of `demotions` after the last suspension. Nothing counts that the account has signed before. */
+  readonly lastSuspension?: number;
   /** Every role that the account has ever lost, with the value of `demotions` after the last loss of that role. */
   readonly lostRoles?: Readonly<Record<string, number>>;
   /** For an account that a login service has created, the service's key at the last login. Its `keys` stay empty. */
@@ -146,7 +154,37 @@ export interface Signer extends Approver {
   readonly serviceDemotions?: number;
 }
 
-export type Ending = "executed" | "declined" | "withdrawn" | "expired" | "void";
+/** How a request ends without running. */
+export interface Cancellation {
+  readonly status: "declined" | "withdrawn" | "expired" | "void";
+  /** A code that docs/reference/requests.md lists, or the one with which the policy has failed. */
+  readonly reason: string;
+}
+
+/** The fields by which a record and an event tell of a request's end. */
+export interface Ending {
+  readonly status: "executed" | Cancellation["status"];
+  /** Why the operation has not run. Code of release 0.8.0 and earlier gives none. */
+  readonly reason?: string;
+  /** True if `release` has failed, so that the reservation is in `unreleasedRequests`. */
+  readonly isUnreleased?: true;
+}
+
+/** The value that an operation's `reserve` has returned, and the version of the application that has run it. */
+export interface Reservation {
+  readonly value: unknown;
+  readonly version: number;
+}
+
+/** An ended request whose reservation still has to be released. */
+export interface UnreleasedRequest extends Cancellation {
+  readonly operation: string;
+  readonly caller: Caller;
+  /** The key that has signed the request. */
+  readonly author: string;
+  readonly reserved: unknown;
+  readonly reservedIn: number;
+}
 
 interface Requested {
   readonly operation: string;
@@ -179,17 +217,20 @@ export interface OpenRequest extends Requested, Terms {
    * counted in `requestCounts`.
    */
   readonly digest?: string;
+  /** True if a call is scheduled that records the request's expiry (`sweepCalls.ts`). */
+  readonly isWatched?: true;
+  readonly hasReservation?: true;
 }
 
 interface RequestInput {
   readonly input: unknown;
   /** Has a hash of the output that the operation's schema gave for the input. Requests of earlier code can lack it. */
   readonly fingerprint?: string;
+  readonly reservation?: Reservation;
 }
 
 /** The permanent record of an ended request. */
-export interface EndedRequest extends Requested {
-  readonly status: Ending;
+export interface EndedRequest extends Requested, Ending {
   /** Height of the block that has recorded the end. */
   readonly endHeight: number;
   /** With the option `inbox`, the accounts that have approved, beginning with the requester, and those that have declined. */
@@ -224,22 +265,20 @@ export type AccountParts<Role extends string = string> = Pick<
    * of its requester's account. Each is wrapped, because an entry's fields become SQL columns.
    */
   readonly requestInputs: CollectionPart<RequestInput, string>;
+  readonly unreleasedRequests: CollectionPart<UnreleasedRequest, string>;
   readonly organisationChanged: EventPart<{
     readonly organisation: string;
     readonly what: OrganisationChange["what"] | "encryptionKey" | "loginService";
   }>;
-  /**
-   * For an executed request, the event includes the input and the approvers, so the last approval's receipt proves what
-   * ran.
-   */
+  /** The event has the input and the approvers, so the last approval's receipt proves what ran. */
   readonly requestEnded: EventPart<
-    Requested & {
-      readonly request: string;
-      readonly status: Ending;
-      readonly input?: unknown;
-      readonly approvedBy?: readonly string[];
-      readonly declinedBy?: readonly string[];
-    }
+    Requested &
+      Ending & {
+        readonly request: string;
+        readonly input?: unknown;
+        readonly approvedBy?: readonly string[];
+        readonly declinedBy?: readonly string[];
+      }
   >;
 };
 
@@ -287,6 +326,30 @@ function listOrganisations(parties: readonly NamedParty[]): readonly string[] {
   return [...names];
 }
 
+/** A party with more roles is listed for its whole organisations, which bounds the rows of a request. */
+const INBOX_ROLES_MAX = 4;
+/** The names of inboxes sort before this text, and those of quotas after it. */
+export const FIRST_QUOTA = "a";
+
+/** Names the inbox of an account, an organisation, or the holders of a role in an organisation. */
+export function toInboxName(owner: string, role?: string): string {
+  return role === undefined ? `@${owner}` : `@${owner} ${String(role).slice(0, 40).toWellFormed()}`;
+}
+
+function listInboxes(parties: readonly NamedParty[]): string[] {
+  const names: string[] = [];
+  // The requester takes a place in the first party.
+  for (let i = parties[0]!.count === 1 ? 1 : 0; i < parties.length; i++) {
+    const { organisations, roles, account } = parties[i]!;
+    for (let j = 0; j < organisations.length; j++) {
+      const owner = account ?? organisations[j]!;
+      if (account !== undefined || !roles || roles.length > INBOX_ROLES_MAX) names.push(toInboxName(owner));
+      else for (let k = 0; k < roles.length; k++) names.push(toInboxName(owner, roles[k]));
+    }
+  }
+  return names;
+}
+
 const createPendingOnlyIndex =
   <T>(of: (request: OpenRequest) => T) =>
   (request: OpenRequest | EndedRequest): T | null =>
@@ -323,13 +386,20 @@ export const ACCOUNT_PARTS: AccountParts = {
     .index(
       "quota",
       createPendingOnlyIndex((request) => {
-        const quotas = listRequestQuotas(request);
         const rows = new Set<readonly [string, number, number]>();
+        // Nobody searches the quotas for a watched request that is counted, so the index lists it for inboxes instead.
+        if (request.isWatched && request.digest) {
+          const inboxes = listInboxes(request.parties);
+          for (let i = 0; i < inboxes.length; i++) rows.add([inboxes[i]!, 0, request.expiresAt]);
+          return rows;
+        }
+        const quotas = listRequestQuotas(request);
         for (let i = 0; i < quotas.length; i++) rows.add([quotas[i]!.name, request.version, request.expiresAt]);
         return rows;
       }),
     ),
   requestInputs: collection<RequestInput>({ key: "id" }),
+  unreleasedRequests: collection<UnreleasedRequest>({ key: "id" }),
   organisationChanged: event(),
   requestEnded: event(),
 };

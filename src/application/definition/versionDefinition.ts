@@ -1,6 +1,6 @@
 /** One version of an application, without its author's types. `../define.ts` fills it in, and this folder runs it. */
 import type { Application, OperationWatcher, QueryContext } from "../../../chain/execution/application.ts";
-import type { AdmissionContext } from "../guard.ts";
+import type { AdmissionContext, CallContext } from "../guard.ts";
 import type { Converters, FormChangesByCollection } from "../history/versionConversion.ts";
 import type { SignerAccounts } from "../legacy/usedKeys.ts";
 import type { Parts } from "../parts.ts";
@@ -27,6 +27,12 @@ export interface UpgradeHook {
   forecast(application: never, input: never, state: never, now: { time: number; version: number }): unknown;
 }
 
+/** A scheduled call by which an extension, such as accounts, does its own work. Its name has a dot, so nobody can submit it. */
+export interface BackgroundCall {
+  readonly name: string;
+  run(input: never, state: never, context: CallContext): unknown;
+}
+
 export type AnyMigration = Converters | ((state: never) => Iterator<unknown>);
 
 /** The code that a version inherits, and the changes that may affect it. */
@@ -47,6 +53,7 @@ export class VersionDefinition {
   readonly application: {
     readonly name: string;
     readonly upgradeHook: UpgradeHook | undefined;
+    readonly backgroundCall: BackgroundCall | undefined;
     readonly signerAccounts: SignerAccounts | undefined;
   };
   readonly states: StateFactory = new StateFactory(this);

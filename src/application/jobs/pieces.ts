@@ -40,9 +40,15 @@ export function trySchedulePiece(
   scheduler: Scheduler,
   { key, name, input, party }: PieceCall,
   at: number,
+  isFollowUp = false,
 ): ApplicationRefusal | undefined {
   const terms = { steps: PIECE_STEPS, party, kind: "background" } as const;
-  return scheduler.schedule(key, at, JSON.stringify({ [name]: input }), terms);
+  return scheduler.schedule(
+    key,
+    at,
+    JSON.stringify({ [name]: input }),
+    isFollowUp ? { ...terms, repeats: true } : terms,
+  );
 }
 
 /** One batch of a job or migration: a scheduled call that processes entries until its budget is used up. */

@@ -75,7 +75,7 @@ describe("identity", () => {
     );
     fixed.state.operationRequests.set(request, chain.state.operationRequests.get(request)!);
     fixed.state.requestInputs.set(request, { input: {} });
-    expect(fixed.as("sam").approve({ request }).result).toEqual({ status: "void", request, reason: "PARTIES_CHANGED" });
+    expect(() => fixed.as("sam").approve({ request })).toThrow(failure("PARTIES_CHANGED"));
   });
 
   it("A nested call counts the approvals of its caller, and fails instead of waiting for more", () => {
@@ -186,19 +186,20 @@ describe("requests", () => {
     ["another owner", "west", "PARTIES_CHANGED"],
     ["no owner", undefined, "PARTIES_CHANGED"],
     ["an owner for which the policy fails", "nowhere", "NO_ORGANISATION"],
-  ])("An approval that finds %s ends the request, also for the time when the owner is back", (_, owner, reason) => {
-    const { chain, as, approve } = begin();
-    const requested = as("ann").transfer({ to: "south" });
-    const { request } = requested.result;
-    if (owner === undefined) chain.state.owners.delete("lot");
-    else chain.state.owners.set("lot", owner);
-    expect(as("sam").approve({ request })).toMatchObject({
-      result: { status: "void", request, reason },
-      events: [{ requestEnded: { request, status: "void" } }],
-    });
-    chain.state.owners.set("lot", "north");
-    expect(() => approve(requested, "sam")).toThrow(failure("REQUEST_ENDED"));
-  });
+  ])(
+    "An approval that finds %s does not count, and ends the request, also for the time when the owner is back",
+    (_, owner, reason) => {
+      const { chain, as, approve } = begin();
+      const requested = as("ann").transfer({ to: "south" });
+      const { request } = requested.result;
+      if (owner === undefined) chain.state.owners.delete("lot");
+      else chain.state.owners.set("lot", owner);
+      expect(() => as("sam").approve({ request })).toThrow(failure(reason));
+      expect(chain.state.operationRequests.get(request)).toMatchObject({ status: "void", reason });
+      chain.state.owners.set("lot", "north");
+      expect(() => approve(requested, "sam")).toThrow(failure("REQUEST_ENDED"));
+    },
+  );
 
   it("An approval that finds other parties fails a transaction whose other operations could rely on it", () => {
     const { chain, as } = begin();
@@ -428,7 +429,7 @@ describe("the upgrade from version 1", () => {
 // Version 2 executes the blocks of users' chains. If a figure changes after its release, make a version 3 instead.
 it.each([
   [8, "eb2c9686ad36b4e3"],
-  [9, "f470fed34c60fb59"],
+  [9, "f2e7d29a02b5cf0d"],
 ])(
   "Under rules %i, version 2 of accounts gives the same results, events and entries in every release",
   (rules, figure) => {

@@ -241,13 +241,13 @@ test("A job records the ends of a removed organisation's requests", () => {
   expectNothingOpen(chain);
 });
 
-test("A full quota refuses requests until some expire, and a new request records only two ends", () => {
+test("A full quota refuses requests until some expire", () => {
   const chain = begin();
   const ask = (at: number) => chain.as("north1").addAccount({ name: `a${at}`, roles: ["admin"], key: keyOf(`a${at}`) });
   for (let at = 0; at < 20; at++) ask(at);
   expect(() => ask(20)).toThrow(failure("TOO_MANY_REQUESTS"));
   chain.time += WEEK_MS;
-  expect(requestStepsOf(ask(20)).map(({ status }) => status)).toEqual(["expired", "expired", "waiting"]);
+  expect(requestStepsOf(ask(20)).map(({ status }) => status)).toEqual(["waiting"]);
 });
 
 test("An upgrade turns the option on for kept requests, and later versions inherit it", () => {

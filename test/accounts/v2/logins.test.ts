@@ -283,7 +283,7 @@ test("A change of roles neither brings back a removed service nor takes that of 
   expectFailure(() => setService("service", "south"), "KEY_TAKEN");
   const { request } = chain.as("north1").setLoginService({ key: keyOf("service"), roles: ["senior"] }).result;
   removeService();
-  expect(chain.as("north2").approve({ request }).result).toMatchObject({ status: "void", reason: "KEY_TAKEN" });
+  expectFailure(() => chain.as("north2").approve({ request }), "KEY_TAKEN");
 });
 
 test("The filter loginsOf lists exactly the requests that a new key of the service ends", () => {

@@ -185,6 +185,7 @@ class Both {
     expect(views.map((view) => (view.status === "waiting" ? view.missing : view.status))).toEqual(
       model.requests.map(ofModel),
     );
+    expect(ids.map((id) => chain.state.operationRequests.get(id)?.status)).toEqual(views.map(({ status }) => status));
     expect([...chain.state.ran.values()]).toEqual(this.ran);
     expect(chain.query.listOrganisations().map(({ name }) => name)).toEqual([...model.organisations].sort());
   }

@@ -76,7 +76,7 @@ export class Model {
     if (!this.waitsFor(request, name)) return false;
     if (request.hasSameParties?.() === false) {
       request.status = "void";
-      return true;
+      return false;
     }
     const approval = { name, roles: this.accounts.get(name)! };
     if (this.missing(request, approval) > 0) return request.approvals.push(approval) > 0;

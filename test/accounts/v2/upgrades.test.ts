@@ -30,8 +30,8 @@ function begin() {
   return { before, buy, pay };
 }
 
-const listEnds = ({ ran }: { ran: readonly unknown[] }) =>
-  ran.flatMap(requestStepsOf).map(({ operation, status }) => `${operation} ${status}`);
+const listEnds = ({ ran, requestCalls }: Record<"ran" | "requestCalls", readonly unknown[]>) =>
+  [...ran, ...requestCalls].flatMap(requestStepsOf).map(({ operation, status }) => `${operation} ${status}`);
 const forecast = ({ query }: { query: object }) =>
   countRequestsByUpgradeOutcome(
     (name, input) => ({ ok: true, value: (Reflect.get(query, name) as (input: unknown) => unknown)(input) }),
@@ -98,7 +98,9 @@ test.each([
   const { before, pay } = begin();
   const chain = before.upgrade(next, { finish: false });
   expect(forecast(chain)).toMatchObject({ ending: { pay: 1 }, outlasting: { buy: 1 } });
-  expect(chain.as("bob").approve(pay).events).toMatchObject([{ requestEnded: { status: "void" } }]);
+  expect(() => chain.as("bob").approve(pay)).toThrow("the request cannot run");
+  chain.runPieces();
+  expect(listEnds(chain)).toEqual(["pay void"]);
 });
 
 test("A request outlasts several upgrades only if each keeps it", () => {

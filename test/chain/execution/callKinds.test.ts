@@ -8,6 +8,7 @@ import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import { findNextCallTime } from "../../../chain/execution/calls/nextCalls.ts";
 import { BlockExecution } from "../../../chain/execution/execution.ts";
 import { countFailedCalls, listFailedCalls } from "../../../chain/execution/failedCalls.ts";
+import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
 import { findCallByKey, CHAIN_PARTY, hasPriority, SCHEDULE_PREFIX } from "../../../chain/execution/schedule.ts";
 import { makeSingleSet } from "../../../chain/producers/producerSets.ts";
 import { makeSetting } from "../../fixtures/memoryLedger.ts";
@@ -48,13 +49,14 @@ function openChain(onCall: (key: string, scheduler: Scheduler, context) => unkno
     state,
     ran,
     makeBlock,
-    /** @returns the result of `use`, or why the block refuses the transaction */
+    /** @returns the result of `use`, its failure, or why the block refuses the transaction */
     submit: (use: (scheduler: Scheduler) => unknown, at = 0) =>
       makeBlock(at, (block) => {
         submitted = use;
         const bytes = makeTransaction("{}", height, time);
         const applied = block.apply(bytes, computeTransactionId(bytes), 0);
-        return applied.ok ? JSON.parse(fromUtf8(applied.value)) : applied.error.code;
+        if (!applied.ok) return applied.error.code;
+        return decodeFailure(applied.value)?.message ?? JSON.parse(fromUtf8(applied.value));
       }),
     /** Makes a block with due calls. */
     run: (at = 0, count = Infinity) =>
@@ -263,6 +265,23 @@ it("The failed run of a repeating call with the longest key can be retried", () 
   chain.addAll([key], "flexible");
   chain.run(MIDNIGHT);
   expect(chain.submit((scheduler) => scheduler.retry(`${key}@${MIDNIGHT}`))).toBe(true);
+});
+
+it.each([
+  [9, "background", ["a"]],
+  [9, "flexible", []],
+  [8, "background", []],
+])("Under rules %i, a failed transaction leaves of its %s follow-ups only %j", (rules, kind, kept) => {
+  const chain = openChain();
+  chain.rules = rules;
+  const submit = () =>
+    chain.submit(
+      (scheduler) => ["a", "b"].map((key) => add(scheduler, key, kind, MIDNIGHT, { repeats: true })) && jam(),
+    );
+  // The second transaction finds the key taken.
+  for (let count = 0; count < 2; count++) expect(submit()).toContain("JAMMED");
+  chain.runUntil(2 * MIDNIGHT);
+  expect(chain.ran).toEqual(kept);
 });
 
 it("Rules 6 keep no failed call, and give a migration no scheduler", () => {

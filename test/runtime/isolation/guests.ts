@@ -1,6 +1,8 @@
 /** Isolated applications for tests, which are packed in memory. */
 import { err } from "../../../base/result.ts";
-import type { Application, ExecutionContext, StateAccess } from "../../../chain/execution/application.ts";
+import { GENESIS_DEFAULTS } from "../../../chain/constants.ts";
+import type { Application, ExecutionContext, Scheduler, StateAccess } from "../../../chain/execution/application.ts";
+import { CallScheduler } from "../../../chain/execution/calls/callScheduler.ts";
 import { FIRST_RUNTIME, NEWEST_RUNTIME, type Runtime } from "../../../chain/execution/runtimes.ts";
 import { RULES_VERSION } from "../../../chain/versions.ts";
 import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolatedApplication.ts";
@@ -8,7 +10,7 @@ import { encodePayload } from "../../../src/application/json.ts";
 import { buildIsolatedContent } from "../../../src/runtime/packing/guestLibrary.ts";
 import { encodePackedFile, type Packed, type PackedContent } from "../../../src/runtime/loading/packedFile.ts";
 import { MemoryState } from "../../fixtures/memoryLedger.ts";
-import { contextOf } from "../../fixtures/naiveChain.ts";
+import { contextOf, testGenesis } from "../../fixtures/naiveChain.ts";
 
 function packed(content: PackedContent): Packed {
   const encoded = encodePackedFile(content);
@@ -77,6 +79,15 @@ export const BLOCK: ExecutionContext = {
   author: "ab".repeat(32),
   proposeProducers: (keys) => err({ code: "NO_CHANGE", detail: keys.join() }),
 };
+/** Returns the chain's scheduler for a transaction that a test runs without a block. */
+export function openScheduler(state: StateAccess, { height, time, rules } = BLOCK): Scheduler {
+  const limits = { ...testGenesis().limits, ...GENESIS_DEFAULTS };
+  const setting = { state, limits, height, time, rules, runsCalls: true, hasShares: true, charge: () => undefined };
+  const scheduler = new CallScheduler(setting);
+  scheduler.beginCaller({ index: 0 });
+  return scheduler.methods;
+}
+
 export const QUERY = { height: 7, time: 1_000, now: 2_000, version: 1, rules: RULES_VERSION };
 
 /** The receipt of a transaction, or the text that the chain keeps of its failure. */

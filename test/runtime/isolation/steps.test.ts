@@ -7,7 +7,7 @@ import { loadIsolatedApplication } from "../../../src/runtime/isolation/isolated
 import { decodeJson, encodePayload } from "../../../src/application/json.ts";
 import { packIsolated } from "../../../src/runtime/packing/packIsolated.ts";
 import { makeOrder, ORDERS } from "../../../tools/bench/orders.ts";
-import { BLOCK, newState, packModules, packSource, QUERY } from "./guests.ts";
+import { BLOCK, newState, openScheduler, packModules, packSource, QUERY } from "./guests.ts";
 
 const EXAMPLES = join(import.meta.dirname, "../../../examples");
 
@@ -36,7 +36,13 @@ function start(packed: Parameters<typeof loadIsolatedApplication>[0], lines: str
     submit: (signer: string, operations: object): unknown => {
       const name = [operations].flat().flatMap(Object.keys).join("+");
       const [payload, id] = [encodePayload(operations), sha256(String(lines.length))];
-      const context = { ...BLOCK, version, author: sha256(signer), transactionId: () => id };
+      const context = {
+        ...BLOCK,
+        version,
+        author: sha256(signer),
+        transactionId: () => id,
+        scheduler: openScheduler(state),
+      };
       count(
         `check ${name}`,
         () => application.screen?.(payload, state, context) ?? application.check(payload, state, version),
@@ -58,6 +64,8 @@ function runTrade({ submit, ask }: Chain): void {
     submit("bob", { confirmRoles: { account: `bank/${name}`, roles } });
   }
   submit("dan", { approve: { request: submit("cat", { mint: { to: "bank", amount: "100000" } }) } });
+  // Only the first request schedules the call that watches the deadlines.
+  submit("cat", { mint: { to: "bank", amount: "200000" } });
   const pay = { to: "firm", amount: "250" };
   submit("cat", { pay });
   submit("cat", [{ pay }, { pay }]);
