@@ -1,16 +1,13 @@
 /** Reads the accounts and approval requests of a chain for one command. */
 import { collectionRoute, collectionsRoute } from "../../api/collections.ts";
 import type { Account, AccountQueries, Caller, RequestView, WaitingRequest } from "../../accounts/v2/index.ts";
-import type { PendingFilter } from "../../accounts/v2/approvalRequests.ts";
 import { callRoute } from "../../client/callRoute.ts";
 import type { ApplicationClient, CairnClient, DryRun, TypedApplication } from "../../client/index.ts";
 import { Failure } from "../../system/failure.ts";
 import { type ClientFlags, createCliClient } from "../client.ts";
 import { readAuthorFromFlags, type SignerFlags } from "../setup/keyNames.ts";
 
-export type NamedAccount = { readonly name: string } & Account & {
-    readonly suspended?: { by: string; keys: string[] };
-  };
+export type NamedAccount = { readonly name: string } & Account;
 
 /** The account of the command's key. */
 export interface User extends Caller {
@@ -23,16 +20,9 @@ export interface Call {
   readonly input: unknown;
 }
 
-export interface UnreleasedRequest {
-  readonly request: string;
-  readonly operation: string;
-  readonly caller: Caller;
-  readonly status: string;
-  readonly reason: string;
-  readonly reserved: unknown;
-}
+type Queries = AccountQueries<string>;
 
-type Queries = AccountQueries<string> & { listUnreleased: { input: { after?: string }; result: UnreleasedRequest[] } };
+export type UnreleasedRequest = Queries["listUnreleased"]["result"][number];
 
 interface EntryPage {
   readonly entries: readonly ({ readonly id: string } & Pick<RequestView, "operation" | "requester" | "height">)[];
@@ -119,7 +109,7 @@ export class AccountReader {
     if ((await this.listAccounts(name)).length === 0) throw new Failure("refused", `there is no organisation ${name}`);
   }
 
-  async listPending(filter: PendingFilter): Promise<WaitingRequest[]> {
+  async listPending(filter: Queries["pendingApprovals"]["input"]): Promise<WaitingRequest[]> {
     const requests: WaitingRequest[] = [];
     let after: string | undefined;
     do {
@@ -153,7 +143,8 @@ export class AccountReader {
   async getRequest(id: string): Promise<RequestView> {
     const view = await this.#query("requestStatus", { request: id });
     if (view === null) throw new Failure("refused", `there is no request ${id}`);
-    return view;
+    // A file of 0.8.0 calls a request void while only its present code blocks it, although it can still be ended or revived.
+    return "blockedBy" in view ? ({ ...view, status: "waiting" } as WaitingRequest) : view;
   }
 
   /**

@@ -62,6 +62,10 @@ export async function hintAtApprovals(reader: AccountReader, requests: readonly 
   );
 }
 
+export function hintAtRelease(request: string): string {
+  return `the release has failed; to try again: cairn requests release ${shortenId(request)} --key KEY`;
+}
+
 /** Whether an administrator's confirmation would settle a grant of the account, which must be another one's. */
 export function canConfirm(admin: string, account: NamedAccount): boolean {
   return account.unconfirmed?.some(({ by }) => by !== admin) === true;

@@ -1,5 +1,6 @@
 /** `cairn requests list` and `show`. */
 import type { RequestView, WaitingRequest } from "../../accounts/v2/index.ts";
+import { formatRequestState } from "../../application/approvalRequestSteps.ts";
 import { ClientError } from "../../client/index.ts";
 import { elideCiphertext, shortenId } from "../../system/displayText.ts";
 import { Failure } from "../../system/failure.ts";
@@ -7,7 +8,7 @@ import type { ExitStatus } from "../error.ts";
 import { formatFields, formatTable, printResult } from "../terminal.ts";
 import { AccountReader, isWaiting, type UnreleasedRequest } from "./accountReader.ts";
 import type { Flags } from "./commands.ts";
-import { describeApprovers, describeParties, findApprovers } from "./missingApprovals.ts";
+import { describeApprovers, describeParties, findApprovers, hintAtRelease } from "./missingApprovals.ts";
 import {
   describeStatus,
   formatCall,
@@ -72,7 +73,9 @@ function formatWaiting(requests: readonly WaitingRequest[]): string {
 function formatUnreleased(requests: readonly UnreleasedRequest[]): string {
   if (requests.length === 0) return "no reservation is unreleased";
   const rows = requests.map(({ request, operation, caller, status, reason, reserved }) =>
-    [shortenId(request), operation, caller.name, `${status} (${reason})`, formatExcerpt(reserved)].map(toVisibleLine),
+    [shortenId(request), operation, caller.name, formatRequestState({ status, reason }), formatExcerpt(reserved)].map(
+      toVisibleLine,
+    ),
   );
   return formatTable(["id", "operation", "requester", "ending", "reserved"], rows);
 }
@@ -111,16 +114,13 @@ async function showEnded(
   });
   const { operation, requestedIn, endedIn } = history ?? {};
   const input = operation?.[view.operation];
-  const { isUnreleased } = view as { readonly isUnreleased?: boolean };
   return printResult(flags, { ...view, input, requestedIn, endedIn }, () =>
     formatRequest(view, input, {
       ended:
         view.endHeight === undefined
           ? undefined
           : `at height ${view.endHeight}${endedIn ? `, in transaction ${endedIn}` : ""}`,
-      reservation: isUnreleased
-        ? `not released; to try again: cairn requests release ${shortenId(view.request)} --key KEY`
-        : undefined,
+      reservation: view.isUnreleased && hintAtRelease(view.request),
     }),
   );
 }

@@ -1,6 +1,7 @@
 /** Describes a request for a person, with a preview of what it would change. */
 import { isObject } from "../../../base/jsonGuards.ts";
 import type { RequestView, WaitingRequest } from "../../accounts/v2/index.ts";
+import { formatRequestState } from "../../application/approvalRequestSteps.ts";
 import type { DryRun } from "../../client/index.ts";
 import { escapeForSingleLine, formatUtcTime } from "../../system/displayText.ts";
 import { formatEffects } from "../transactions/dryRun.ts";
@@ -28,8 +29,8 @@ export function formatCount(count: number, noun: string): string {
 }
 
 export function describeStatus(view: RequestView): string {
-  const { reason, blockedBy } = view as { readonly reason?: string; readonly blockedBy?: string };
-  if (view.status !== "waiting") return reason === undefined ? view.status : `${view.status} (${reason})`;
+  if (view.status !== "waiting") return formatRequestState(view);
+  const { blockedBy } = view;
   const blocked = blockedBy === undefined ? "" : `; it cannot run at present (${blockedBy})`;
   return `waiting for ${formatCount(view.missing, "more approval")}${blocked}`;
 }

@@ -6,7 +6,7 @@ import { ignoreOutputErrors, print, printError, printJson } from "../terminal.ts
 import { TransactionSubmitter } from "../transactions/submit.ts";
 import { type AccountReader, isWaiting, mapConcurrently, type User } from "./accountReader.ts";
 import type { Flags } from "./commands.ts";
-import { hintAtApprovals, hintAtConfirmations } from "./missingApprovals.ts";
+import { hintAtApprovals, hintAtConfirmations, hintAtRelease } from "./missingApprovals.ts";
 import { describeStatus, formatCall, formatCount, toVisibleLine } from "./requestText.ts";
 import { sendSteps, type Step, type StepOutcome } from "./sendSteps.ts";
 
@@ -130,11 +130,11 @@ function summarize(outcomes: readonly StepOutcome[]): string[] {
 async function listHints(reader: AccountReader, user: User, outcomes: readonly StepOutcome[]): Promise<string[]> {
   if (outcomes.some(({ status }) => status === "unknown" || status === "unsent")) return [];
   reader.forgetAccounts();
-  const isOpen = ({ status, operation }: StepOutcome) =>
-    status === "waiting" || (status === "done" && operation === "decline");
+  const mayNeedMore = ({ status, operation }: StepOutcome) =>
+    status === "waiting" || (status === "done" && (operation === "decline" || operation === "withdrawApproval"));
   const names = new Set(outcomes.flatMap(({ account }) => account ?? []));
   try {
-    const open = outcomes.filter(isOpen);
+    const open = outcomes.filter(mayNeedMore);
     const views = await mapConcurrently(open, ({ request }) => reader.getRequest(request!));
     const outlasting = views.filter((view, index) => isWaiting(view) && open[index]!.operation === "decline");
     const accounts = names.size === 0 ? [] : await reader.listAccounts(user.organisation);
@@ -142,6 +142,7 @@ async function listHints(reader: AccountReader, user: User, outcomes: readonly S
       ...outlasting.map(
         (view) => `${shortenId(view.request)} has enough other parties, and is ${describeStatus(view)}`,
       ),
+      ...views.flatMap((view) => (!isWaiting(view) && view.isUnreleased ? hintAtRelease(view.request) : [])),
       ...(await hintAtApprovals(reader, views.filter(isWaiting))),
       ...(await hintAtConfirmations(
         reader,

@@ -20,9 +20,8 @@ async function signIn(keyName = "default") {
   app = client.for<typeof board>("board", { signer });
   $("#sign-in").hidden = true;
   stopWatching?.();
-  const account = { name: `member-${signer.publicKey.slice(0, 4)}`, roles: ["member"], key: signer.publicKey };
-  $("#join code").textContent =
-    `npx --no cairn call addAccount '${JSON.stringify(account)}' --key ann --url ${NODES[0]}`;
+  const account = `member-${signer.publicKey.slice(0, 4)} ${signer.publicKey} --roles member`;
+  $("#join code").textContent = `npx --no cairn accounts add ${account} --key ann --url ${NODES[0]}`;
   stopWatching = app.live.statusOfKey({ key: signer.publicKey }, ({ name, isUsed }) => {
     // A key gets an account only once. The ended key is not deleted, because the node's answer may be false.
     if (isUsed && name === null) return void act($("#sign-in"), () => signIn(`after ${signer.publicKey}`));

@@ -129,6 +129,25 @@ describe.each(["with", "without"] as const)("%s the option inbox", (which) => {
     await as("sam").submit.withdrawApproval({ request });
   });
 
+  test("One administrator suspends an account, an import leaves it so, and two lift the suspension", async () => {
+    write("name,roles,key", `leo,buyer,${makeKey("leo")}`);
+    await importAs("ann");
+    const { request } = (await as("leo").submit.poll({ id: "farewell" })).result;
+    expect(await cairn("accounts suspend leo bob --key ann --yes")).toMatchObject({
+      status: 1,
+      out: "",
+      err: expect.stringContaining("north/bob is an administrator"),
+    });
+    expect(await cairn("accounts suspend leo --key ann --yes")).toMatchObject({ status: 0 });
+    expect((await cairn(`requests show ${request}`)).out).toMatch(/^status +void \(REQUESTER_CHANGED\)$/m);
+    expect(await cairn("requests --key leo")).toMatchObject({ status: 1, err: expect.stringContaining("suspended") });
+    expect(await importAs("bob")).toMatchObject({ status: 0, out: "north/leo  unchanged\n" });
+    expect(await cairn("accounts lift leo --key ann --yes")).toMatchObject({ status: 4 });
+    expect((await cairn("accounts")).out).toMatch(/^north\/leo +buyer +suspended by north\/ann +-$/m);
+    expect(await cairn("accounts lift leo --key bob --yes")).toMatchObject({ status: 0 });
+    expect(await cairn("requests --key leo")).toMatchObject({ status: 0 });
+  });
+
   test("An account adds a spare key, and removes the first one with it", async () => {
     await as("ann").submit.addAccount({ name: "kim", roles: [], key: makeKey("kim") });
     const spare = makeKey("spare");

@@ -104,6 +104,28 @@ describe.each(["with", "without"] as const)("%s the option inbox", (which) => {
     expect(await json("requests --mine --key sue")).toEqual({ requests: [] });
   });
 
+  test("A reservation whose release has failed is listed, and released by a retry", async () => {
+    const id = short(await ask("hold", "stock"));
+    await as("ann").submit.close({ id: "stock" });
+    expect(await cairn(`requests decline ${id} --key bob --yes`)).toMatchObject({
+      status: 0,
+      out: expect.stringContaining(`cairn requests release ${id}`),
+    });
+    expect((await cairn("requests --unreleased")).out).toMatch(
+      new RegExp(`^${id} +hold +north/ann +declined +"stock"$`, "m"),
+    );
+    expect((await cairn(`requests show ${id}`)).out).toContain(`cairn requests release ${id}`);
+    const release = () => cairn(`requests release ${id} --key sam --yes`);
+    expect(await release()).toMatchObject({
+      status: 1,
+      out: expect.stringContaining("failed: the stock is frozen (FROZEN)"),
+    });
+    await as("ann").submit.open({ id: "stock" });
+    expect(await release()).toMatchObject({ status: 0, out: expect.stringContaining(`${id}  released`) });
+    expect(await json("requests --unreleased")).toEqual({ requests: [] });
+    expect(await release()).toMatchObject({ status: 1, out: expect.stringContaining("has no failed release") });
+  });
+
   test("An input is shown whole, with the characters that a terminal would obey or hide escaped", async () => {
     const request = await ask("pay", "odd", `${"x".repeat(500)}\x1b[2J\x9b\u202e\u200b\u{e0041}\nend`);
     const escaped = String.raw`${"x".repeat(500)}\u001b[2J\u009b\u202e\u200b\udb40\udc41\nend`;

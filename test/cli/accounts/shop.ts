@@ -25,6 +25,16 @@ function defineShop(inbox: boolean) {
     )
     .operation("agree", order, approvedBy([TWO_ADMINS, { organisation: "south" }]), () => "agreed")
     .operation("poll", order, approvedBy([{}, { role: "admin" }, { organisation: "south" }], { atLeast: 2 }), () => 1)
+    .operation("open", order, allow(), ({ id }, { closed }) => void closed.delete(id))
+    .operation(
+      "hold",
+      order,
+      approvedBy(TWO_ADMINS, {
+        reserve: ({ id }) => id,
+        release: (id, { closed }) => (closed.has(id) ? fail("FROZEN", "the stock is frozen") : undefined),
+      }),
+      () => "held",
+    )
     .operation("spend", order, approvedBy([{ role: "admin" }, { role: "treasurer" }]), () => "spent");
 }
 
@@ -57,7 +67,7 @@ export async function openShop(inbox: boolean) {
     query: node.client.for(shop).query,
     json: async (line: string) => JSON.parse((await cairn(`${line} --json`)).out),
     /** Lets Ann open a request. @returns its id */
-    ask: async (operation: "pay" | "agree" | "poll" | "spend", id: string, note?: string): Promise<string> =>
+    ask: async (operation: "pay" | "agree" | "poll" | "spend" | "hold", id: string, note?: string): Promise<string> =>
       (await as("ann").submit[operation]({ id, ...(note && { note }) })).result.request,
   };
 }

@@ -15,7 +15,7 @@ const programmer = new Programmer(terminal);
 programmer.install("croner");
 const agreements = new Guide("agreements", programmer)
   .learn("REQUEST", /: request ([0-9a-f]{64})/)
-  .learn("ID", /^([0-9a-f]{64}) +irreversible/m);
+  .learn("ID", /executed, in transaction ([0-9a-f]{64})/);
 const deadlines = new Guide("deadlines", programmer);
 const PAGES = [
   ["purchases.ts", new Guide("accounts", programmer), "Write the application", "Try it"],

@@ -102,7 +102,7 @@ test.skipIf(CHROMIUM === undefined)(
       tabs.map((tab) => tab.locator("#join code:visible").innerText()),
     );
     expect(ofSecond).toBe(command);
-    const words = command.replaceAll("'", "").split(" ").slice(2);
+    const words = `${command} --yes`.split(" ").slice(2);
     expect(await answerOf(words, project)).toMatchObject({ status: 0 });
     // Seven visible tabs are more than the browser has connections to the node.
     const further = await Promise.all(Array.from({ length: 5 }, () => context.newPage()));
@@ -145,7 +145,7 @@ test.skipIf(CHROMIUM === undefined)(
     await second.getByRole("button", { name: "key in a passkey" }).click();
     await second.locator("#ended").waitFor({ state: "hidden" });
     const again = await second.locator("#join code:visible").innerText();
-    expect(await answerOf(again.replaceAll("'", "").split(" ").slice(2), project)).toMatchObject({ status: 0 });
+    expect(await answerOf(`${again} --yes`.split(" ").slice(2), project)).toMatchObject({ status: 0 });
     await devtools.send("Storage.clearDataForOrigin", { origin: PAGE_URL, storageTypes: "all" });
     await second.reload();
     await second.getByRole("button", { name: "Use a passkey" }).click();
