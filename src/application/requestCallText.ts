@@ -9,5 +9,6 @@ export function describeRequestCall(operation: unknown): string | undefined {
   if (!isText(name)) return undefined;
   if (kind === "expiry") return `end the expired requests of ${name}`;
   if (kind === "release") return `release the reservation of request ${name}`;
-  return kind === "request" ? `end request ${name}` : `end the requests that a change of ${name} has made void`;
+  if (kind === "request") return "end a request that an approval has found void";
+  return `end the requests that a change of ${name || "the organisations"} has made void`;
 }

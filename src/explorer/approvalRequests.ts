@@ -40,18 +40,27 @@ export async function fetchApprovalRequestFields(
   return { facts: facts.flat(), states };
 }
 
-/** Adds the present state of each approval request to the rows of a list. Stops if the node does not answer. */
+/** Adds the present state of each approval request to the rows of a list. */
 export async function addCurrentRequestStatuses(list: HTMLElement): Promise<void> {
-  for (const place of list.querySelectorAll<HTMLElement>("[data-request]")) {
-    const { request = "", lead = "" } = place.dataset;
-    const record = await fetchRequestRecord(request, toRunQuery(fetchJson), isRefusal).catch(() => undefined);
-    if (record === undefined) return;
-    const state = parseRequestState(record);
-    if (state?.status !== "waiting") delete place.dataset["request"];
-    if (state === undefined) continue;
-    place.replaceChildren(renderUntrustedName(`${lead} ${describeLaterState(state)}`));
-    place.className = hasRequestEndedUnexecuted(state.status) ? "bad" : state.status === "waiting" ? "warn" : "good";
-  }
+  const places = Map.groupBy(
+    list.querySelectorAll<HTMLElement>("[data-request]"),
+    ({ dataset }) => dataset["request"] ?? "",
+  );
+  await Promise.allSettled(
+    [...places].map(async ([request, all]) => {
+      const state = parseRequestState(await fetchRequestRecord(request, toRunQuery(fetchJson), isRefusal));
+      for (const place of all) {
+        if (state?.status !== "waiting") delete place.dataset["request"];
+        if (state === undefined) continue;
+        place.replaceChildren(renderUntrustedName(`${place.dataset["lead"]} ${describeLaterState(state)}`));
+        place.className = hasRequestEndedUnexecuted(state.status)
+          ? "bad"
+          : state.status === "waiting"
+            ? "warn"
+            : "good";
+      }
+    }),
+  );
 }
 
 /** Fetches the history of an approval request for display, and records its present state in `states`. */

@@ -30,6 +30,7 @@ interface Account {
   readonly roles: readonly string[];
   readonly keys: readonly string[];
   readonly active: boolean;
+  readonly suspended?: { readonly by: string };
   readonly unconfirmed?: readonly { readonly by: string }[];
   readonly logins?: readonly { readonly key: string }[];
 }
@@ -96,9 +97,11 @@ async function renderCollectionList(
   return [all, foot];
 }
 
-function renderRoles({ active, roles, unconfirmed }: Account): HTMLElement {
+function renderRoles({ active, roles, suspended, unconfirmed }: Account): HTMLElement {
   if (!active) return createElement("span", "warn", "none: the account was removed");
   const list = renderUntrustedName(roles.join(", ") || "none");
+  if (suspended !== undefined)
+    return createElement("span", "warn", list, " (suspended by ", renderUntrustedName(suspended.by), ")");
   if (unconfirmed === undefined) return list;
   const admins = renderUntrustedName([...new Set(unconfirmed.map(({ by }) => by))].join(", "));
   return createElement(

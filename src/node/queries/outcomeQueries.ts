@@ -1,5 +1,5 @@
 /** Answers the queries about calls and requests from the chain's records, whatever code is in force. */
-import { isHexId, isObject } from "../../../base/jsonGuards.ts";
+import { isHexId, isObject, toFields } from "../../../base/jsonGuards.ts";
 import { err, ok, type Result } from "../../../base/result.ts";
 import type { Application, ApplicationRefusal, QueryContext, StateView } from "../../../chain/execution/application.ts";
 import { decodeFailure } from "../../../chain/execution/failureReceipt.ts";
@@ -21,10 +21,15 @@ export function answerOutcomeQuery(
   if (name === REQUEST_QUERY) {
     if (!isHexId(request)) return err({ code: "INVALID_INPUT", message: "it takes request, 64 hex digits" });
     const record = findRequestRecord(state, request);
-    if (record === undefined) return application.ask?.("requestStatus", { request }, state, context);
-    const approval = decodeJson(record.receipt) as { readonly status: string };
-    const { status } = approval;
-    return ok({ status, endHeight: record.height, ...(status === "executed" && { hash: record.hash, approval }) });
+    const askApplication = () => application.ask?.("requestStatus", { request }, state, context);
+    if (record === undefined) return askApplication();
+    const approval = decodeJson(record.receipt) as { readonly status: string; readonly reason?: string };
+    const { status, reason } = approval;
+    if (status === "executed") return ok({ status, endHeight: record.height, hash: record.hash, approval });
+    // A record never changes, but a later call can release the reservation.
+    const present = askApplication();
+    const { isUnreleased } = toFields(present?.ok && present.value);
+    return ok({ status, endHeight: record.height, reason, isUnreleased });
   }
   if (name !== IDEMPOTENCY_KEY) return undefined;
   if (!isValidKey(author) || !isValidKey(key))
