@@ -85,17 +85,19 @@ export function openStoredChain(dir: string, isTemporary: boolean): StoredChain 
 interface StoredAccount {
   readonly active?: unknown;
   readonly keys?: unknown;
+  readonly suspended?: unknown;
 }
 
 /** Matches the names that accounts can have, which are also safe as paths. */
 const ACCOUNT_NAME_PATTERN = /^[\w-]+\/[\w-]+$/;
 
-/** Gives each active account a further key, in the file `ORGANISATION/ACCOUNT.key` of a folder. */
+/** Gives each account that can sign a further key, in the file `ORGANISATION/ACCOUNT.key` of a folder. */
 export function addAccountKeys(state: StateView, folder: string, onProgress: OnRecoveryProgress): StateChange[] {
   const changes: StateChange[] = [];
   const put = (key: string, value: unknown) => changes.push({ key, value: utf8(JSON.stringify(value)) });
   for (const [name, account] of new StoredCollection<StoredAccount | null, string>("namedAccounts", state).entries()) {
     if (account?.active !== true || !Array.isArray(account.keys) || !ACCOUNT_NAME_PATTERN.test(name)) continue;
+    if (account.suspended !== undefined) continue;
     onProgress(`makes a key for each account: ${changes.length / 2}`);
     const [key, file] = [generateNodeKey(), join(folder, `${name}.key`)];
     makeDirectory(dirname(file));

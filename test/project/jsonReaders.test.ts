@@ -33,6 +33,7 @@ const LENIENT_FILES = {
     "explorer/{nodeApi,verify}.ts",
   ],
   "They read text that Cairn has serialized.": [
+    "accounts/v2/reservations.ts",
     "runtime/loading/packedFile.ts",
     "cli/setup/project.ts",
     "client/documents/bodyEncryption.ts",

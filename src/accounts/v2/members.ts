@@ -40,7 +40,7 @@ export function findSigner(state: View, key: string, now?: Clock): Signer | unde
   const name = peek(state.authorNames, key)?.name;
   if (name === undefined) return undefined;
   const account = peek(state.namedAccounts, name);
-  if (account === undefined || account.suspended) return undefined;
+  if (account === undefined) return undefined;
   if (account.keys[0] !== key && !account.keys.includes(key))
     return now && account.logins?.some((each) => each.key === key && now.time < each.expiresAt)
       ? findLoginSigner(state, name, account, key)

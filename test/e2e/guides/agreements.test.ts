@@ -16,9 +16,11 @@ programmer.install("croner");
 const agreements = new Guide("agreements", programmer)
   .learn("REQUEST", /: request ([0-9a-f]{64})/)
   .learn("ID", /executed, in transaction ([0-9a-f]{64})/);
+const accounts = new Guide("accounts", programmer);
 const deadlines = new Guide("deadlines", programmer);
 const PAGES = [
-  ["purchases.ts", new Guide("accounts", programmer), "Write the application", "Try it"],
+  ["purchases.ts", accounts, "Write the application", "Try it"],
+  ["payouts.ts", accounts, "Hold money while a request waits", "Try the payouts"],
   ["refunds.ts", new Guide("logins", programmer), "Allow logins", "Try it"],
   ["auctions.ts", deadlines, "Schedule a call", "Try the auction"],
   ["club.ts", deadlines, "Run a job", "Try the club"],

@@ -17,10 +17,10 @@ for (const name of ["zod", "date-fns", "moment-timezone"])
 const { encryptionKey } = await newEncryptionKey();
 const read = (file: string) => readFileSync(join(PACKAGE, file), "utf8");
 
-/** Imports a module of an example, or the first sample of a page. */
-async function load(file: string) {
-  const path = join(dir, file.endsWith(".md") ? `${file.replaceAll("/", "-")}.mts` : file);
-  if (file.endsWith(".md")) writeFileSync(path, read(file).split("```ts\n")[1].split("```")[0]);
+/** Imports a module of an example, or a sample of a page. */
+async function load(file: string, sample = 1) {
+  const path = join(dir, file.endsWith(".md") ? `${file.replaceAll("/", "-")}-${sample}.mts` : file);
+  if (file.endsWith(".md")) writeFileSync(path, read(file).split("```ts\n")[sample].split("```")[0]);
   return (await import(pathToFileURL(path).href)).default;
 }
 
@@ -56,6 +56,8 @@ async function prepareSale(chain) {
 
 interface Case {
   readonly file: string;
+  /** The number of the page's sample, from 1. */
+  readonly sample?: number;
   readonly seed?: string;
   readonly organisations?: string[];
   readonly operation: string;
@@ -90,6 +92,13 @@ const CASES: Case[] = [
       chain.as("north-carl").order({ id: "desk" });
       return { id: "desk" };
     },
+  },
+  {
+    file: "docs/guides/accounts.md",
+    sample: 3,
+    operation: "payOut",
+    enough: NORTH,
+    prepare: (chain) => (chain.state.free.set("north", 5), { id: "rent", amount: 5, until: chain.time + 60_000 }),
   },
   {
     file: "docs/guides/logins.md",
@@ -218,11 +227,11 @@ function gatherKeys(chain, application, first: string): string[] {
 
 test.each(CASES)(
   "No single key runs $operation of $file",
-  async ({ file, seed, organisations, operation, enough, prepare }) => {
+  async ({ file, sample, seed, organisations, operation, enough, prepare }) => {
     // Some seeds write encryption keys into the working directory.
     process.chdir(dir);
     onTestFinished(() => process.chdir(PACKAGE));
-    const application = await load(file);
+    const application = await load(file, sample);
     const begin = async () => {
       const chain = testChain(application, found(organisations));
       if (seed) await (await load(seed))({ as: (name: string) => chain.as(name), keyOf, query: chain.query });

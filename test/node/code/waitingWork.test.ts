@@ -57,8 +57,10 @@ function begin(schema: z.ZodType = FIRST, input: object = INPUT, inbox = true, f
 function finish({ chain, request }: ReturnType<typeof begin>, next: ReturnType<typeof defineDesk>) {
   const after = chain.upgrade(next, { finish: false });
   after.runPieces();
+  const approve = () => after.as("bob").approve({ request });
+  if ("blockedBy" in after.query.requestStatus({ request })) expect(approve).toThrow("the request cannot run");
   const { status } = after.query.requestStatus({ request }) ?? {};
-  if (status === "waiting") after.as("bob").approve({ request });
+  if (status === "waiting") approve();
   after.time += HOUR;
   return { status, paid: Object.fromEntries(after.state.paid.entries()) };
 }
@@ -440,13 +442,14 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
       ["is removed", () => bare()],
       ["loses its guard", () => bare().operation("settle", FIRST, anybody, pay)],
       ["only needs a role", () => defineDesk(FIRST, inbox, allow("admin" as never))],
-    ])("whose operation %s is void, and the trial says so", (_, define) => {
+    ])("whose operation %s is blocked until an approval ends it, and the trial says so", (_, define) => {
       const { first, chain, request } = begin(FIRST, INPUT, inbox);
       expect(tryCode(first, define(), chain).requestInputs?.ending.count).toBe(1);
       const after = chain.upgrade(define() as typeof first, { finish: false });
-      expect(after.query.requestStatus({ request })?.status).toBe("void");
+      expect(after.query.requestStatus({ request })).toMatchObject({ status: "waiting", blockedBy: "PARTIES_CHANGED" });
       expect(after.query.pendingApprovals({ account: "north/bob" }).requests).toEqual([]);
-      expect(after.as("bob").approve({ request }).result).toMatchObject({ status: "void", reason: "PARTIES_CHANGED" });
+      expect(() => after.as("bob").approve({ request })).toThrow("names other approvers");
+      after.runPieces();
       expect(after.state.operationRequests.get(request)?.status).toBe("void");
     });
 
@@ -457,7 +460,10 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
       const { chain, request } = begin(FIRST, INPUT, inbox);
       const own = { run: (...given: unknown[]) => inner.run(...(given as [never, never, never, never])) };
       const after = chain.upgrade(defineDesk(FIRST, inbox, own), { finish: false });
-      expect(after.as("bob").approve({ request }).result.status).toBe(status);
+      const approve = () => after.as("bob").approve({ request });
+      if (status === "void") expect(approve).toThrow("names other approvers");
+      else approve();
+      after.runPieces();
       expect([after.state.operationRequests.get(request)?.status, after.state.paid.get("request")]).toEqual([
         status,
         paid,
@@ -473,7 +479,8 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
   test.each([true, false])("An approval records the end of a request that cannot run (inbox: %s)", (inbox) => {
     const { chain, request } = begin(FIRST, INPUT, inbox);
     const after = chain.upgrade(defineDesk(RENAMED, inbox), { finish: false });
-    expect(after.as("bob").approve({ request }).result).toEqual({ status: "void", request, reason: "INVALID_INPUT" });
+    expect(() => after.as("bob").approve({ request })).toThrow("refuses or changes its input");
+    after.runPieces();
     expect(after.state.operationRequests.get(request)?.status).toBe("void");
     expect(after.state.paid.get("request")).toBeUndefined();
   });
@@ -495,7 +502,8 @@ describe.each(["isolated", "trusted"])("In %s code", (trust) => {
       requireExpectedRequest(gateway, { caller, request, expected: { operation: "settle", input } }, 0);
     await expect(check({ ...INPUT, amount: 1 })).rejects.toThrow("another operation or input");
     await check(INPUT);
-    after.as("bob").approve({ request });
+    expect(() => after.as("bob").approve({ request })).toThrow("the request cannot run");
+    after.runPieces();
     expect(await repeatCall()).toMatchObject({ ended: [{ request, status: "void" }] });
   });
 
