@@ -116,7 +116,7 @@ const vanishedFieldSchema = z.object({
 });
 
 const lossSchema = z.object({
-  kind: z.string().describe("fields, entries, history, requests, calls or roles"),
+  kind: z.string().describe("fields, entries, history, requests, reservations, calls or roles"),
   name: z.string().describe("as the option loses of upgradeFrom lists it"),
   isDeclared: z.boolean().describe("false: propose and approve refuse the code"),
   text: z.string().describe("says what is lost"),

@@ -12,6 +12,10 @@ const KEEP_INPUTS =
 const PACK_AGAIN =
   "A file of release 0.8.0 or earlier cannot run the work that a newer file has stored, so pack its sources again with this release.";
 
+const KEEP_RESERVATIONS =
+  "Keep reserve and release, and let only release give a reservation back. If the form or the unit of the value " +
+  "changes, convert the earlier ones in release and in the operation: reservedIn is the version that has reserved.\n";
+
 const ASK_A_NODE =
   "Name a running node that has the code with --url. If you must sign offline, run cairn code try on a backup, and then give --force.";
 
@@ -66,6 +70,7 @@ function listHarm(subject: string, trial: UpgradeTrial): TrialFinding[] {
   };
   const losses = (trial.losses ?? listLossesOfEarlierNode(trial)).filter(({ isDeclared }) => !isDeclared);
   const lost = { count: losses.length, examples: losses.map(({ text }) => text) };
+  const advice = losses.some(({ kind }) => kind === "reservations") ? KEEP_RESERVATIONS : "";
   return [
     ...listRefused(waitingCalls, "waiting calls and jobs, which would fail when they are due"),
     ...list(requestInputs?.ending, "cannot run # of the waiting requests", keep),
@@ -110,7 +115,7 @@ function listHarm(subject: string, trial: UpgradeTrial): TrialFinding[] {
       "ran before, and lacks fields that # of the entries have got since",
       "An operation that replaces such an entry would lose the field. Propose a fix that keeps it in the schema.",
     ),
-    ...list(lost, "loses", describeDeclaration(losses, trial)),
+    ...list(lost, "loses", advice + describeDeclaration(losses, trial)),
   ];
 }
 

@@ -102,6 +102,8 @@ export interface Losses<Old, Operation extends string = string> {
   readonly history?: readonly NamesOf<Old, "collection">[];
   /** Operations whose waiting requests end, or run with another input. */
   readonly requests?: readonly Operation[];
+  /** Operations whose reservations are not released, or with another effect than before. */
+  readonly reservations?: readonly Operation[];
   /** Operations and jobs whose waiting or failed calls cannot run, or run with another input. */
   readonly calls?: readonly (Operation | NamesOf<Old, "job">)[];
   /** Roles that accounts still hold, and that the new version does not declare. */

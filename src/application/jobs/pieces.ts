@@ -12,7 +12,7 @@ import {
 } from "../../../chain/execution/application.ts";
 
 /** Step limit of one batch of background work. The chain normally ends a batch far earlier. */
-const PIECE_STEPS = 10_000_000;
+export const PIECE_STEPS = 10_000_000;
 /** Maximum number of state rows that are prefetched at a time. */
 const READ_AHEAD_ROWS = 32;
 

@@ -6,7 +6,7 @@ import { readDueTimeFromNonce } from "../../../chain/block/scheduledCall.ts";
 import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { SCHEDULE_LIMITS } from "../../../chain/execution/calls/limits.ts";
 import type { TransactionFailure } from "../../../chain/execution/failureReceipt.ts";
-import { listFirstWaitingCalls, type WaitingCall } from "../../../chain/execution/schedule.ts";
+import type { WaitingCall } from "../../../chain/execution/schedule.ts";
 import type { TrialStep } from "../../api/upgrade.ts";
 import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
 import { createStepLimitError } from "../../runtime/isolation/runtimeErrors.ts";
@@ -46,9 +46,7 @@ export function runWaitingCalls(
   if (tightest.length === 0) return { failures, untried: 0 };
   // If the trial's blocks have taken waiting calls from the queue, or run the rest of a running migration, the states of the two codes differ by
   // more than the upgrade.
-  const hasRunCalls = listFirstWaitingCalls(stored, 1).some(
-    ({ nonce }) => readDueTimeFromNonce(nonce) <= chain.callsRunUntil,
-  );
+  const hasRunCalls = listWaitingCalls(stored).some(({ nonce }) => readDueTimeFromNonce(nonce) <= chain.callsRunUntil);
   const inForce = loadInForce();
   if (hasRunCalls || inForce === undefined) return undefined;
 

@@ -28,6 +28,7 @@ import { compareRepetitions } from "./lateRepetitions.ts";
 import { LossList } from "./losses.ts";
 import { findLostData } from "./lostData.ts";
 import { findLostJobs } from "./lostJobs.ts";
+import { findLostReservations } from "./lostReservations.ts";
 import { findLostRoles } from "./lostRoles.ts";
 import { runBackgroundMigration } from "./migrationTrial.ts";
 import { describeMisfits, MisfitList } from "../../storage/entries/misfits.ts";
@@ -40,7 +41,7 @@ import {
 } from "./pendingWorkChecks.ts";
 import { findMigrationMismatch, findMissingStoredVersion } from "./storageFormatChecks.ts";
 import { findLostHistories } from "./strandedHistories.ts";
-import { TrialChain } from "./trialChain.ts";
+import { type StateChanges, TrialChain } from "./trialChain.ts";
 import type { CollectionChange, TrialState } from "./trialState.ts";
 
 export interface TrialPlan {
@@ -222,6 +223,14 @@ export function runTrial(
   const requestInputs = checkRequestInputs(comparison);
   const codes = { application, chain, loadInForce: tryLoadInForce, continueWith, onProgress: reportProgress };
   const hasCalls = supportsScheduledCalls(application, decided.rules);
+  const migrateAgain = (before: StateChanges): TrialState | undefined => {
+    let hasThrown = false;
+    const again = new TrialChain({ ...setting, application, unprepared: () => (hasThrown = true) }, makeCopy(), place);
+    again.copy.preset(before);
+    again.runUpgrade(onStep);
+    return hasThrown || !runBackgroundMigration(again, reportProgress).ok ? undefined : again.copy;
+  };
+  if (!keepsCode || from < version) unchecked.push(...findLostReservations(comparison, { ...codes, migrateAgain }));
   const runs = hasCalls ? runWaitingCalls(stored, codes) : { failures: undefined, untried: 0 };
   const calls = hasCalls && checkScheduledCalls(comparison, runs?.failures);
   addEndingRepetitions(endingRepetitions, comparison);

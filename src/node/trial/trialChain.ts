@@ -1,10 +1,12 @@
 /** Executes the blocks of an upgrade trial: the upgrade block, then one block per scheduled call. */
 import { utf8 } from "../../../base/bytes.ts";
-import { readDueTimeFromNonce, SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
+import { err, ok, type Result } from "../../../base/result.ts";
+import { encodeScheduledNonce, readDueTimeFromNonce, SCHEDULED_EXPIRY } from "../../../chain/block/scheduledCall.ts";
 import { computeTransactionId } from "../../../chain/block/transaction.ts";
-import type { Application } from "../../../chain/execution/application.ts";
+import type { Application, StateView } from "../../../chain/execution/application.ts";
 import { dequeueCall } from "../../../chain/execution/calls/roundRobinQueues.ts";
 import { consumeCapacity } from "../../../chain/execution/calls/scheduleCapacity.ts";
+import { CHAIN_PARTY } from "../../../chain/execution/calls/scheduleRecords.ts";
 import { DuplicateWindow } from "../../../chain/execution/duplicateWindow.ts";
 import {
   BlockExecution,
@@ -14,10 +16,14 @@ import {
 import { decodeFailure, type TransactionFailure } from "../../../chain/execution/failureReceipt.ts";
 import { encodeCallTransaction, findCallByKey, type WaitingCall } from "../../../chain/execution/schedule.ts";
 import { type BlockUndo, NO_STATE_HASH, State } from "../../../chain/state/state.ts";
+import { PIECE_STEPS } from "../../application/jobs/pieces.ts";
 import { MIGRATION_CALL } from "../../application/upgrading/migrationRecord.ts";
 import type { TrialState } from "./trialState.ts";
 
 type NextBlockContext = Pick<BlockExecutionContext, "height" | "time" | "sets" | "setsBefore">;
+export type BlockPlace = Pick<NextBlockContext, "height" | "time">;
+/** The written values by their state keys; null for a deleted one. */
+export type StateChanges = ReadonlyMap<string, Uint8Array | null>;
 
 /**
  * Maximum number of consecutive empty blocks before the trial fails. Under small chain limits, scheduled calls run only
@@ -93,18 +99,54 @@ export class TrialChain {
     const call = findCallByKey(this.copy.state, key);
     if (call?.payload !== payload) return undefined;
     const id = computeTransactionId(encodeCallTransaction(call));
-    const { height, sets } = this.#next;
+    const { height } = this.#next;
     const time = Math.max(this.#next.time, readDueTimeFromNonce(call.nonce));
-    const state = new State(this.copy.state, height - 1);
-    const block = new BlockExecution(
-      { ...this.#setting, state, duplicates: new DuplicateWindow(0) },
-      { height, time, parentTime: time - 1, view: 0, sets, setsBefore: sets },
-    );
+    const { state, block } = this.#beginDryRun(this.copy.state, { height, time });
     dequeueCall(state, call, { height, time, index: 0 });
     consumeCapacity(state, call, time);
     state.commitTransaction();
     const transaction = { payload: utf8(call.payload), nonce: call.nonce, expiresAt: SCHEDULED_EXPIRY };
     return decodeFailure(block.executeDryRun(transaction, id, { ...call, tier: "priority", readyAt: time }));
+  }
+
+  get nextBlock(): BlockPlace {
+    return this.#next;
+  }
+
+  /**
+   * Executes a transaction that nobody has submitted or scheduled, and leaves the state as it is.
+   * @param author signs the transaction. Without one, it runs as a background call
+   */
+  dryRun(base: StateView, place: BlockPlace, json: object, author?: string): Result<StateChanges, TransactionFailure> {
+    const { state, block } = this.#beginDryRun(base, place);
+    const [payload, nonce] = [
+      JSON.stringify(json),
+      encodeScheduledNonce(place.time, { ...place, index: 0, ordinal: 0 }),
+    ];
+    const terms = {
+      key: "cairn/trial",
+      kind: "background",
+      steps: PIECE_STEPS,
+      booked: 0,
+      party: CHAIN_PARTY,
+    } as const;
+    const call = { ...terms, payload, nonce, tier: "priority", readyAt: place.time } as const;
+    const transaction = { payload: utf8(payload), nonce, expiresAt: SCHEDULED_EXPIRY };
+    const id = computeTransactionId(encodeCallTransaction(call));
+    const failure = decodeFailure(
+      author ? block.executeDryRun({ ...transaction, author }, id) : block.executeDryRun(transaction, id, call),
+    );
+    return failure ? err(failure) : ok(state.getBlockChanges());
+  }
+
+  #beginDryRun(base: StateView, { height, time }: BlockPlace): { state: State; block: BlockExecution } {
+    const { sets } = this.#next;
+    const state = new State(base, height - 1);
+    const block = new BlockExecution(
+      { ...this.#setting, state, duplicates: new DuplicateWindow(0) },
+      { height, time, parentTime: time - 1, view: 0, sets, setsBefore: sets },
+    );
+    return { state, block };
   }
 
   #beginBlock(application = this.#setting.application): BlockExecution {

@@ -52,6 +52,11 @@ export class TrialState {
     this.state = new WatchedState(this.#overlay, height);
   }
 
+  /** Changes the state before the trial's first block. */
+  preset(changes: ReadonlyMap<string, Uint8Array | null>): void {
+    this.#overlay.write(Array.from(changes, ([key, value]) => ({ key, value })));
+  }
+
   /** Takes note of a finished block. The writes of the blocks before it may leave the memory. */
   onBlock(height: number, undo: BlockUndo): void {
     for (const key of undo.keys()) this.#noteWrite(key);
