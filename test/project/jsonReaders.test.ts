@@ -18,6 +18,7 @@ const LENIENT_FILES = {
     "runtime/{guest,isolation}/*.ts",
     "application/{authorNames,definition/execution,displayJson,scheduling,shortcuts,storedInputs,unknownFields}.ts",
     "node/trial/{fieldSurvey,lostData,lostJobs,migrationProbe,pastValues,pendingWorkChecks,trialState,valueVariants}.ts",
+    "node/trial/endingDifferences.ts",
     "accounts/chains/verifier.ts",
     "client/submit/keyedOperations.ts",
     "directory/genesisFile.ts",

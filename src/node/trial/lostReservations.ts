@@ -133,7 +133,7 @@ class ReservationCheck {
       const { chosen, count } = samples.get(operation) ?? new Sample();
       const lost = releasing.includes(operation)
         ? this.#findLoss(operation, chosen)
-        : `the code has no release for it. Requests can reserve until the upgrade, and ${count} have done so`;
+        : `the code has no release for it. The chain holds ${count} now, and requests can reserve until the upgrade`;
       if (lost !== undefined) losses.add("reservations", operation, `reservations of ${operation}: ${lost}`);
       else if (chosen.length < count)
         this.#unchecked.add(`the release of ${count - chosen.length} of the ${count} reservations of ${operation}`);
