@@ -258,7 +258,7 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
   test.skipIf(!isThere)(
     "Each transaction of a request shows its ending, also in a copy from before the table of endings",
     async () => {
-      const [a, b, c, d] = [..."abcd"].map((letter) => letter.repeat(64));
+      const [a, b, c, d] = ["a", "b", "c", "d"].map((letter) => letter.repeat(64));
       const given = (request: string, missing: number) => ({ approvalGiven: { request, operation: "sell", missing } });
       const ended = (request: string, status: string, reason?: string) => ({
         requestEnded: { request, status, reason, operation: "sell" },
@@ -294,8 +294,14 @@ describe.each<readonly [string, boolean, () => Promise<Databases>]>([
       ]);
       const ending = "a void CUT_OFF";
       expect(await readOutcomes()).toEqual([
-        ...[`open-a void ${ending}`, ...first, "partial done", `partial void ${ending}`, ...second],
-        ...[`late failed ${ending}`, "sweep done", `sweep void ${ending}`],
+        `open-a void ${ending}`,
+        ...first,
+        "partial done",
+        `partial void ${ending}`,
+        ...second,
+        `late failed ${ending}`,
+        "sweep done",
+        `sweep void ${ending}`,
       ]);
     },
   );

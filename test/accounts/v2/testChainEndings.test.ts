@@ -3,20 +3,21 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { application, collection, fail } from "../../../src/application/index.ts";
-import { keyOf, testChain } from "../../../tools/sim/testing.ts";
+import { keyOf, simulate, testChain } from "../../../tools/sim/testing.ts";
 
 const WEEK_MS = 7 * 86_400_000;
 const order = z.object({ id: z.string() });
-const define = () =>
+const define = (withinMs = WEEK_MS) =>
   application("desk", { held: collection<boolean>(), closed: collection<boolean>() })
     .use(accounts({ inbox: true }))
     .job("tidy", z.object({}), { over: (_, { closed }) => closed, each: ([id], { closed }) => closed.delete(id) })
-    .operation("tidyUp", z.object({}), allow(), (_, { tidy }) => void tidy.start("all", {}))
+    .operation("tidyUp", z.object({}), allow(), (_, { tidy }) => tidy.start("all", {}))
     .operation("close", order, allow(), ({ id }, { closed }) => closed.set(id, true))
     .operation(
       "place",
       order,
       approvedBy(({ id }, { closed }) => (closed.has(id) ? fail("CUT_OFF", "too late") : { count: 2 }), {
+        withinMs,
         reserve: ({ id }, { held }) => (held.set(id, true), id),
         release: (id, { held }) => {
           if (id === "frozen") fail("FROZEN", "the books are closed");
@@ -113,4 +114,18 @@ test.for(Object.entries(ENDS))("A release that fails at %s gives one warning, an
 
 test.for(Object.entries(ENDS))("A programming error in a release at %s is thrown", ([, end]) => {
   expect(() => end(open("faulty"))).toThrow("a mistake in release");
+});
+
+test.for([
+  ["a week, counts no scheduled call", WEEK_MS, false],
+  ["300 ms, runs the calls that end them", 300, true],
+] as const)("A simulation whose requests expire after %s", ([, withinMs, hasCalls]) => {
+  const report = simulate(define(withinMs), {
+    seed: 1,
+    seeds: 1,
+    durationMs: 2_000,
+    initialState: ([ann, bob]) => ({ organisations: { north: { title: "North", admins: { ann, bob } } } }),
+    next: (random, [ann]) => ({ author: ann, place: { id: random.text(8) } }),
+  });
+  expect(report.scheduled > 0).toBe(hasCalls);
 });

@@ -58,7 +58,9 @@ async function startDesk(source: string, packer = CAIRN) {
   const testnet = `testnet net --producers 1 --base-port ${port} --application desk.cairn`;
   await runProgram(process.execPath, [CAIRN, ...testnet.split(" ")], { cwd: dir });
   const network = NetworkProcesses.openDirectory(join(dir, "net"), port);
-  onTestFinished(async () => void (await network.stopAll("SIGKILL")));
+  onTestFinished(async () => {
+    await network.stopAll("SIGKILL");
+  });
   await network.startAll();
   await network.awaitLeader();
   const client = new CairnClient(url);
@@ -246,45 +248,46 @@ test("Every reader shows each kind of ending with its reason, at each transactio
   ]);
 });
 
-test.for(["this", "the previous"])(
-  "An approval that does not count fails with its reason in every interface, if %s release has packed the code",
-  { timeout: 900_000 },
-  async (release, { skip }) => {
-    const why = release === "this" ? undefined : whyNoPreviousRelease();
-    if (why !== undefined) skip(why);
-    const packer = release === "this" ? CAIRN : await previousRelease();
-    const { url, cairn, as, askGateway } = await startDesk(writeDesk("{}"), packer);
-    const openLate = async (id: string): Promise<{ request: string }> => {
-      const { request } = (await as("ann").submit.place({ id })).result;
-      await as("bob").submit.close({ id });
-      return { request };
-    };
+for (const release of ["this", "the previous"])
+  test(
+    `An approval that does not count fails with its reason in every interface, if ${release} release has packed the code`,
+    release === "this" ? {} : { timeout: 900_000, tags: ["release"] },
+    async ({ skip }) => {
+      const why = release === "this" ? undefined : whyNoPreviousRelease();
+      if (why !== undefined) skip(why);
+      const packer = release === "this" ? CAIRN : await previousRelease();
+      const { url, cairn, as, askGateway } = await startDesk(writeDesk("{}"), packer);
+      const openLate = async (id: string): Promise<{ request: string }> => {
+        const { request } = (await as("ann").submit.place({ id })).result;
+        await as("bob").submit.close({ id });
+        return { request };
+      };
 
-    const first = await openLate("client");
-    expect(await as("sam").dryRun({ approve: first })).toMatchObject({
-      ok: false,
-      error: { applicationCode: "CUT_OFF" },
-    });
-    await expect(as("sam").submit.approve(first, { idempotencyKey: "a" })).rejects.toMatchObject({
-      code: "NOT_DONE",
-      details: { applicationCode: "CUT_OFF" },
-    });
+      const first = await openLate("client");
+      expect(await as("sam").dryRun({ approve: first })).toMatchObject({
+        ok: false,
+        error: { applicationCode: "CUT_OFF" },
+      });
+      await expect(as("sam").submit.approve(first, { idempotencyKey: "a" })).rejects.toMatchObject({
+        code: "NOT_DONE",
+        details: { applicationCode: "CUT_OFF" },
+      });
 
-    const [{ request }, expected] = [await openLate("gateway"), { operation: "place", input: { id: "gateway" } }];
-    expect(await askGateway("sam", `/requests/${request}/approve`, expected, "b")).toMatchObject({
-      http: 400,
-      code: "CUT_OFF",
-    });
+      const [{ request }, expected] = [await openLate("gateway"), { operation: "place", input: { id: "gateway" } }];
+      expect(await askGateway("sam", `/requests/${request}/approve`, expected, "b")).toMatchObject({
+        http: 400,
+        code: "CUT_OFF",
+      });
 
-    const call = async (name: string, input: object) =>
-      cairn("call", name, JSON.stringify(input), "--key", "sam.key", "--url", url);
-    expect(await call("approve", await openLate("command"))).toMatchObject({
-      status: 1,
-      out: expect.stringMatching(/rejected at .*: CUT_OFF: /),
-    });
-    expect(await call("approveEach", { requests: [(await openLate("list")).request] })).toMatchObject({
-      status: 1,
-      out: expect.stringContaining("failed: CUT_OFF: "),
-    });
-  },
-);
+      const call = async (name: string, input: object) =>
+        cairn("call", name, JSON.stringify(input), "--key", "sam.key", "--url", url);
+      expect(await call("approve", await openLate("command"))).toMatchObject({
+        status: 1,
+        out: expect.stringMatching(/rejected at .*: CUT_OFF: /),
+      });
+      expect(await call("approveEach", { requests: [(await openLate("list")).request] })).toMatchObject({
+        status: 1,
+        out: expect.stringContaining("failed: CUT_OFF: "),
+      });
+    },
+  );

@@ -105,7 +105,7 @@ describe.skipIf(CHROMIUM === undefined)(
     it("The application's own collections come first, and the internal ones are folded away unless one is shown", async () => {
       await open("#/collections");
       await shown(".tabs a:visible").toEqual(["lots", "receipts", "offers"]);
-      await click("6 internal collections");
+      await click("7 internal collections");
       await click("namedAccounts");
       await shown("[aria-current]:visible:focus").toEqual(["namedAccounts"]);
       await shown(".export label > span").toEqual(["Numbers in the CSV file"]);
@@ -208,10 +208,10 @@ describe.skipIf(CHROMIUM === undefined)(
 
     it("A request is told with what has become of it, in its heading and in lists", async () => {
       await open(`#/tx/${declined}`);
-      await shown("h2.bad").toEqual(["pledge was only requested here, and was declined later"]);
+      await shown("h2.bad").toEqual(["pledge was only requested here, and was declined"]);
       await open("#/transactions?text=pledge");
       await shown(".does > :last-child").toEqual([
-        "pledge was only requested here, and was declined later",
+        "pledge was only requested here, and was declined",
         "pledge was only requested here, and still waits for approval",
       ]);
       await expectAccessible(page);
