@@ -91,7 +91,9 @@ test.for([
     const note = await as("bob").submit.note({ request });
     expect(await client.requestHistory(request)).toEqual({ ...history, status: "executed", endedIn: last.id });
 
-    expect(await cairn(`tx show ${opened.id}`)).toMatch(new RegExp(`waiting: sell has not run[^]*ended +${last.id}`));
+    expect(await cairn(`tx show ${opened.id}`)).toMatch(
+      new RegExp(`since then: sell was executed[^]*ended +${last.id}`),
+    );
     expect(await cairn(`tx show ${last.id}`)).toMatch(new RegExp(`${ran}[^]*opened ${opened.id} +\\{"sell"`));
     const verify = async (id: string): Promise<string> => {
       writeFileSync(join(dir, "proof.json"), await cairn(`tx show ${id} --proof`));
@@ -101,7 +103,7 @@ test.for([
     expect(await verify(last.id)).toContain(`${ran} (request ${request})`);
 
     const outcomes = [
-      { id: opened.id, outcome: "waiting", request, operation: "sell" },
+      { id: opened.id, outcome: "executed later", request, operation: "sell" },
       { id: last.id, outcome: "executed", request, operation: "sell" },
       { id: note.id, outcome: "done", request: null, operation: null },
     ];
