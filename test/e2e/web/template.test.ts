@@ -102,7 +102,7 @@ test.skipIf(CHROMIUM === undefined)(
       tabs.map((tab) => tab.locator("#join code:visible").innerText()),
     );
     expect(ofSecond).toBe(command);
-    const words = `${command} --yes`.split(" ").slice(2);
+    const words = `${command} --yes`.split(" ").slice(3);
     expect(await answerOf(words, project)).toMatchObject({ status: 0 });
     // Seven visible tabs are more than the browser has connections to the node.
     const further = await Promise.all(Array.from({ length: 5 }, () => context.newPage()));
@@ -135,7 +135,7 @@ test.skipIf(CHROMIUM === undefined)(
     await second.unrouteAll({ behavior: "ignoreErrors" });
 
     // The account is removed, and its owner gets another one with a key that survives the browser's storage.
-    const account = `club/${JSON.parse(words[2]!).name}`;
+    const account = `club/${words[2]}`;
     const removal = ["call", "removeAccount", JSON.stringify({ account }), "--key", "ann", "--url", NODE_URL];
     expect(await answerOf(removal, project)).toMatchObject({ status: 0 });
     await second.getByText("Your earlier key has been replaced").waitFor();
@@ -145,7 +145,7 @@ test.skipIf(CHROMIUM === undefined)(
     await second.getByRole("button", { name: "key in a passkey" }).click();
     await second.locator("#ended").waitFor({ state: "hidden" });
     const again = await second.locator("#join code:visible").innerText();
-    expect(await answerOf(`${again} --yes`.split(" ").slice(2), project)).toMatchObject({ status: 0 });
+    expect(await answerOf(`${again} --yes`.split(" ").slice(3), project)).toMatchObject({ status: 0 });
     await devtools.send("Storage.clearDataForOrigin", { origin: PAGE_URL, storageTypes: "all" });
     await second.reload();
     await second.getByRole("button", { name: "Use a passkey" }).click();
