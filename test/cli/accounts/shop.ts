@@ -25,7 +25,7 @@ function defineShop(inbox: boolean) {
     )
     .operation("agree", order, approvedBy([TWO_ADMINS, { organisation: "south" }]), () => "agreed")
     .operation("poll", order, approvedBy([{}, { role: "admin" }, { organisation: "south" }], { atLeast: 2 }), () => 1)
-    .operation("open", order, allow(), ({ id }, { closed }) => void closed.delete(id))
+    .operation("open", order, allow(), ({ id }, { closed }) => closed.delete(id))
     .operation(
       "hold",
       order,

@@ -121,7 +121,14 @@ test.skipIf(CHROMIUM === undefined)(
     const used = await second.evaluate(clientInPage(read("ann.key")));
     const ann = (await answerOf(["keys", "show", "ann.key"], project)).out.trim();
     const refusals = ["INVALID_ARGUMENT", "INVALID_ARGUMENT"];
-    expect(used).toEqual({ keys: 1, isExtractable: false, ann, refusals, isKept: false, long: 2 + 1 });
+    expect(used).toEqual({
+      keys: 1,
+      isExtractable: false,
+      ann,
+      refusals,
+      isKept: false,
+      long: { name: null, isUsed: false },
+    });
 
     // A Byzantine node changes the list, and cannot prove the change.
     await second.route("**/v1/query/current*", async (route) => {
@@ -185,14 +192,15 @@ function clientInPage(keyFile: string): string {
       await codeOf(cairn.browserSigner("new", { keyFile: "no key" })),
     ];
     await cairn.forgetBrowserSigner("ann");
-    const ids = Array.from({ length: 1000 }, (_, i) => "notice-" + i);
+    // Each quote takes six characters of a URL, which makes the input too long for one. No account has such a key.
+    const key = '"'.repeat(1_000);
     return {
       keys: new Set(signers.map(({ publicKey }) => publicKey)).size,
       isExtractable: pairs.some(({ privateKey }) => privateKey.extractable),
       ann,
       refusals,
       isKept: await cairn.hasBrowserSigner("ann"),
-      long: (await new cairn.CairnClient("${NODE_URL}", { token: "${PUBLIC_TOKEN}" }).for("board").query.current({ ids })).length,
+      long: await new cairn.CairnClient("${NODE_URL}", { token: "${PUBLIC_TOKEN}" }).for("board").query.statusOfKey({ key }),
     };
   })()`;
 }
