@@ -68,6 +68,11 @@ const SOAKS = {
     defaults: { entries: 20_000 },
     run: async (options) => (await import("./netting.ts")).netInvoices(options),
   },
+  deadline: {
+    about: "lets one member's requests expire at once, and times the writes of another member meanwhile",
+    defaults: { entries: 10_000 },
+    run: async (options) => (await import("./deadline.ts")).expireAtOnce(options),
+  },
   everything: {
     about: "gives a consortium imports, jobs, upgrades, documents, pruning, backups and kills at once, for an hour",
     defaults: { seconds: 3_600, transactions: 10, entries: 5_000, cpu: 0 },
