@@ -4,7 +4,8 @@ import type { Calls, DefinedApplication, Guard, Merged, Parts, ViewOf } from "..
 import { getExecutionContext } from "../../application/running/operations.ts";
 import { object, optional, type Shape, shape } from "../v1/shapes.ts";
 import { type AdminGuard, type DerivedGuard, findAdminGuard } from "../v2/adminGuard.ts";
-import { allow, type Approval, type Approved, createApprovalGuard } from "../v2/guards.ts";
+import { allow, type Approved, createApprovalGuard } from "../v2/guards.ts";
+import type { Approval } from "../v2/approvalRule.ts";
 import { type AccountParts, ADMIN } from "../v2/state.ts";
 import { type ChainRegistration, checkRegistration, followChain, registerChain } from "./registry.ts";
 import {

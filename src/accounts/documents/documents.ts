@@ -5,7 +5,8 @@ import { type DocumentGrant, type DocumentRecord, NODES_MAX } from "../../../cha
 import type { Calls, DefinedApplication, Merged, Parts } from "../../application/index.ts";
 import { object } from "../v1/shapes.ts";
 import { findAdminGuard } from "../v2/adminGuard.ts";
-import { allow, type Approval } from "../v2/guards.ts";
+import { allow } from "../v2/guards.ts";
+import type { Approval } from "../v2/approvalRule.ts";
 import { type AccountParts, ADMIN } from "../v2/state.ts";
 import { type DocumentFailure, type DocumentParts, FAILURES, DOCUMENT_PARTS, shareDocument } from "./changes.ts";
 import { distinctList, documentIdShape, grantShape, hexShape } from "./shapes.ts";

@@ -112,6 +112,11 @@ export function hasRole(caller: Caller, roles: readonly string[] | undefined): b
   return roles === undefined || roles.some((role) => caller.roles.includes(role));
 }
 
+export function requireRole(caller: Caller, roles: readonly string[] | undefined): void {
+  if (roles && !hasRole(caller, roles))
+    failOperation("NO_RIGHT", `${caller.name} lacks the role ${roles.join(" or ")}`);
+}
+
 export function isPartyMember(party: NamedParty, caller: Caller): boolean {
   const { organisations, account = caller.name, roles } = party;
   return organisations.includes(caller.organisation) && account === caller.name && hasRole(caller, roles);

@@ -6,7 +6,7 @@
  */
 import { sha256 } from "../../application/index.ts";
 import { stringifySorted } from "../../application/json.ts";
-import { contains, peek, rememberReads, setJson } from "../../application/libraryEntries.ts";
+import { contains, peek, setJson } from "../../application/libraryEntries.ts";
 import { library } from "../../application/libraryMode.ts";
 import { getAccount, findOrganisationRemoval, listRetainedRoles } from "./members.ts";
 import { isPartyMember, countApprovals, indexParties, countPossibleApprovals } from "./approvalParties.ts";

@@ -4,16 +4,10 @@ import { type CallContext, type DefinedApplication, fail } from "../../applicati
 import { getExecutionContext, findOperation, currentCall } from "../../application/running/operations.ts";
 import { runBatchItems } from "../../application/running/runBatchItems.ts";
 import { object, shape, type Shape, text } from "../v1/shapes.ts";
-import {
-  allow,
-  type Approval,
-  approveRequest,
-  approveGuard,
-  failIfVoid,
-  findRequestBlocker,
-  runWithApprovals,
-  type Voided,
-} from "./guards.ts";
+import { allow, approveGuard } from "./guards.ts";
+import type { Approval, Voided } from "./approvalRule.ts";
+import { approveRequest, failIfVoid, runWithApprovals } from "./approving.ts";
+import { findRequestBlocker } from "./requestObstacles.ts";
 import { findLoginSigner, findSigner, requireSigner } from "./members.ts";
 import { countApprovals } from "./approvalParties.ts";
 import {

@@ -16,13 +16,13 @@ export {
 export {
   allow,
   type AllowOptions,
-  type Approval,
   type Approved,
   approvedBy,
   type Policy,
   type RequestOptions,
-  type Voided,
+  type WithReservation,
 } from "./guards.ts";
+export type { Approval, Voided } from "./approvalRule.ts";
 export type { ConfirmationNotice } from "./confirmations.ts";
 export type { ApprovalOutcome, InboxOperations } from "./inbox.ts";
 export type { LoginOperations } from "./logins.ts";

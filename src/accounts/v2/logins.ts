@@ -7,7 +7,8 @@ import type { CallContext, DefinedApplication, Guard } from "../../application/i
 import { object, shape, type Shape, someOf, text } from "../v1/shapes.ts";
 import { changeAccount, sweepOrganisation } from "./accountChanges.ts";
 import { requireKeysNotReserved } from "./approvalRequests.ts";
-import { type Approval, createApprovalGuard } from "./guards.ts";
+import type { Approval } from "./approvalRule.ts";
+import { createApprovalGuard } from "./guards.ts";
 import {
   findDemotion,
   getOrganisation,

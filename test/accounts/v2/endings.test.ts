@@ -231,7 +231,8 @@ test("Mistakes with reserve and release are refused before anything is reserved"
   const reserving = (value: unknown) => approvedBy(policy, { reserve: () => value, release: () => undefined });
   expect(() => ask(reserving(undefined))).toThrow("reserve must return what release needs");
   expect(() => ask(reserving({ at: new Map() }))).toThrow(failure("NOT_JSON"));
-  expect(() => ask({ run: reserving(1).run })).toThrow("must copy it");
+  const inner = reserving(1);
+  expect(() => ask({ run: inner.run.bind(inner) })).toThrow("must copy it");
   expect(() => ask(approvedBy(policy, { deadline: () => Number.NaN }))).toThrow("must be a number of milliseconds");
 });
 
