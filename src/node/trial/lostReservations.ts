@@ -25,7 +25,7 @@ import { listReservations, RequestEnder, type StoredReservation } from "./stored
 import type { StateChanges, TrialChain } from "./trialChain.ts";
 import type { TrialState } from "./trialState.ts";
 
-/** Of each operation, the first reservations are released, and as many that differ from those. */
+/** Number of an operation's first reservations that are released. As many may join that differ from them. */
 const FIRST_MAX = 500;
 /** Number of a field's different values, each of which makes a reservation differ from the earlier ones. */
 const KINDS_MAX = 10;

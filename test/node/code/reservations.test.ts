@@ -144,7 +144,7 @@ test.each([
   const { ids, tryUpgrade } = openShop([7]);
   const what = `entry "${key}" of purses has 1000007 in free instead of 1000000`;
   expect(listLost(tryUpgrade({ release }, MIGRATED, rewrite(key, refund)))).toEqual(differs(ids[0], "expired", what));
-  const onlyNew: Handler = (...given) => void (given[2].reservedIn > 1 && release(...given));
+  const onlyNew: Handler = (...given) => (given[2].reservedIn > 1 ? release(...given) : undefined);
   expectPass(tryUpgrade({ release: onlyNew }, MIGRATED, rewrite(key, refund)));
 });
 
@@ -200,7 +200,7 @@ test.each(["declined", "withdrawn", "expired", "void"])(
   "Code of the same version that forgets the status %s needs a new version",
   (forgotten) => {
     const { ids, tryFix } = openShop([7]);
-    const trial = tryFix({ release: (...given) => void (given[2].status !== forgotten && giveBack(...given)) });
+    const trial = tryFix({ release: (...given) => (given[2].status === forgotten ? undefined : giveBack(...given)) });
     expect(listLost(trial)).toEqual(
       differs(ids[0], forgotten, 'entry "main" of purses has 999993 in free instead of 1000000'),
     );
