@@ -41,4 +41,9 @@ export default (async ({ as, query, client }) => {
     console.log(`${data.owner} has the barley, and the seller ${await query.balance({ holder: "seller" })} cents`);
     break;
   }
+
+  // The seller asks the bank to redeem most of that. It is held until the bank decides, for at most an hour.
+  const redemption = await seller.redeem({ amount: "100000", until: Date.now() + 3_600_000 });
+  console.log(`the seller can spend ${await query.balance({ holder: "seller" })} cents while its request waits`);
+  await as("bank-ann").approve({ request: redemption.result.request });
 }) satisfies Seed<typeof trade>;

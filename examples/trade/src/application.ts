@@ -4,6 +4,7 @@ import type { StateOf, ViewOf } from "cairn-ledger/application";
 import { z } from "zod";
 
 const BANK = "bank";
+const HELD = "(held)";
 const name = z.string().regex(/^[a-z0-9-]{1,40}$/);
 /** Money is a number of cents, as text, because JSON numbers are not exact beyond 2^53. */
 export const cents = z.string().regex(/^(0|[1-9]\d{0,29})$/);
@@ -27,8 +28,6 @@ const lotSchema = z.object({
   round: z.int(),
   deal: z.discriminatedUnion("kind", [saleSchema, auctionSchema]).nullable(),
 });
-type Sale = z.infer<typeof saleSchema>;
-type Auction = z.infer<typeof auctionSchema>;
 export type Lot = z.infer<typeof lotSchema>;
 
 /** The subject of the sealed values of a deal. It also names the deal's escrow and its scheduled end. */
@@ -64,6 +63,20 @@ export default application("trade", parts)
     if (!state.organisations.has(to)) fail("NO_ORGANISATION", `there is no organisation ${to}`);
     move(state, caller.organisation, to, amount);
   })
+  // A holder returns tokens to the bank, which pays for them outside the chain. They are held while the request waits.
+  .operation(
+    "redeem",
+    z.object({ amount: cents, until: z.int() }),
+    approvedBy([{ role: "trader" }, { organisation: BANK, role: "treasurer" }], {
+      deadline: ({ until }) => until,
+      reserve({ amount }, state, { caller }) {
+        move(state, caller.organisation, HELD, amount);
+        return amount;
+      },
+      release: (amount, state, { caller }) => move(state, HELD, caller.organisation, amount),
+    }),
+    (_, state, { reserved }) => move(state, HELD, BANK, reserved),
+  )
   .operation("register", z.object({ name, title: z.string().max(80) }), allow("trader"), (input, state, { caller }) => {
     const lot = `${caller.organisation}/${input.name}`;
     if (state.lots.has(lot)) fail("EXISTS", `the lot ${lot} exists`);
@@ -164,7 +177,7 @@ function freeLot(state: ViewOf<typeof parts>, deal: OfDeal): Lot {
 function dealOf<Kind extends "sale" | "auction">(state: ViewOf<typeof parts>, input: OfDeal, kind: Kind) {
   const { deal } = lotOf(state, input);
   if (deal?.kind !== kind) fail("WRONG_PHASE", `${input.lot} is in no ${kind}`);
-  return deal as Extract<Sale | Auction, { kind: Kind }>;
+  return deal as Extract<Lot["deal"], { kind: Kind }>;
 }
 
 function finish(state: State, { lot, round }: OfDeal, owner: string): void {

@@ -47,6 +47,18 @@ test("the token is exact, and only two treasurers of the bank make it", () => {
   assert.throws(() => chain.as("rival-ann").mint({ to: "rival", amount: "1" }), { code: "OTHER_ORGANISATION" });
 });
 
+test("a redemption holds its tokens until the bank approves, declines, or misses the deadline", () => {
+  const { chain, bank, byBank, standing } = begin();
+  const redeem = (amount: string) => chain.as("buyer").redeem({ amount, until: chain.time + 60_000 });
+  const [approved, declined] = [redeem("100"), redeem("200"), redeem("400")];
+  assert.throws(() => redeem("301"), { code: "TOO_LITTLE" });
+  byBank(approved);
+  bank.decline({ request: declined.result.request });
+  assert.deepEqual(standing(), { owner: "seller", buyer: "500", "(held)": "400", bank: "100", rival: "1000" });
+  chain.time += 60_000;
+  assert.deepEqual(standing(), { owner: "seller", buyer: "900", bank: "100", rival: "1000" });
+});
+
 test("a sale needs the buyer's consent, and a rival can neither read, give nor block it", async () => {
   const { chain, bank, byBank, standing, price, request } = await offered();
   await assert.rejects(unseal(price, keys.rival.identity), { code: "NOT_A_RECIPIENT" });
@@ -75,8 +87,8 @@ test("an unpaid sale lapses, and a second offer of its round does not serve for 
   chain.as("buyer").approve({ request });
   chain.time += 60_000;
   assert.partialDeepStrictEqual(chain.query.lot({ lot: deal.lot }), { owner: "seller", round: 2, deal: null });
-  const { result } = chain.as("buyer").approve({ request: second.request });
-  assert.partialDeepStrictEqual(result, { status: "void", reason: "WRONG_PHASE" });
+  assert.throws(() => chain.as("buyer").approve({ request: second.request }), { code: "WRONG_PHASE" });
+  assert.equal(chain.query.requestStatus({ request: second.request })?.status, "void");
 });
 
 test("an auction closes by itself, and whoever copies a bid loses the deposit", async () => {

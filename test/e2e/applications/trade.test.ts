@@ -64,6 +64,7 @@ test("Four organisations sell at a sealed price and hold an auction that closes 
   expect(told).toMatch(/the offer \w{64} is waiting/);
   expect(told).toContain(`buyer has the wheat, for ${PRICE} cents`);
   expect(told).toContain("rival has the barley, and the seller 135000 cents");
+  expect(told).toContain("the seller can spend 35000 cents while its request waits");
 
   const client = new CairnClient(url);
   const offer = await client.transaction(/offer (\w{64})/.exec(told)![1]!);

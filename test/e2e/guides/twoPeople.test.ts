@@ -166,6 +166,12 @@ const CASES: Case[] = [
     prepare: () => ({ id: "north/1", reason: "error" }),
   },
   { ...TRADE, operation: "mint", enough: BANK, prepare: () => ({ to: "bank", amount: "5" }) },
+  {
+    ...TRADE,
+    operation: "redeem",
+    enough: ["buyer-trader", "bank-ann"],
+    prepare: (chain) => ({ amount: "5", until: chain.time + 60_000 }),
+  },
   { ...TRADE, operation: "sell", enough: ["seller-trader", "buyer-trader"], prepare: prepareSale },
   {
     ...TRADE,
