@@ -28,6 +28,10 @@ const DECLINE = call(0, {
   key: "none",
 });
 const DECLINED = call(200, { ...OPENING, told: "ended", why: "REQUEST_DECLINED" });
+const SUSPENSION = { ...DECLINE, operation: "suspendAccount" };
+const VOID = { ...DECLINED, why: "REQUEST_VOID" };
+const TIMED = { ...OPENING, deadline: { at: 1_000, until: 5_000 } };
+const EXPIRED = { ...TIMED, told: "ended", why: "REQUEST_EXPIRED" } as const;
 const VOTE = act(10, { name: "vote", end: 1_500, recordsFrom: 6 });
 const FULL = refuse({ id: "second", why: "FULL" });
 const GIVEN_UP = call(0, { told: "unknown", id: "first", limitMs: 100 });
@@ -116,6 +120,29 @@ test.each<[string, Partial<History>, string?]>([
     { calls: [DECLINE, call(200, { ...OPENING, told: "waiting" })] },
     "is told waiting, but its request has ended",
   ],
+  ["a request that is void after a suspension", { calls: [SUSPENSION, VOID] }],
+  ["a request that is void without one", { calls: [VOID] }, "is told that its request has ended, without a cause"],
+  [
+    "an approval that counts after a suspension",
+    { calls: [SUSPENSION, { ...DONE, start: 200, end: 300 }], executions: [RUN] },
+    "is told done, although its request had ended",
+  ],
+  ["a request that expires at its deadline", { calls: [call(900, EXPIRED)] }],
+  [
+    "a request that expires early",
+    { calls: [call(800, EXPIRED)] },
+    "is told that its request has ended, without a cause",
+  ],
+  [
+    "a request that waits after its deadline",
+    { calls: [call(4_000, { ...TIMED, told: "waiting" })] },
+    "is told waiting after the deadline of its request",
+  ],
+  [
+    "an execution at the deadline",
+    { calls: [call(0, { ...TIMED, told: "waiting" }), DONE], executions: [{ ...RUN, time: 5_000 }] },
+    "has its request executed after the deadline",
+  ],
   ["a decline that nobody has made", { calls: [DECLINED] }, "is told that its request has ended, without a cause"],
   [
     "a decline of a request that was executed",
@@ -166,22 +193,8 @@ test.each<[string, Partial<History>, string?]>([
     "is told done, but was never executed",
   ],
   [
-    "a repeated approval that has ended its request as void",
+    "a repeated approval that is told done, although new code has made its request void",
     { calls: [refuse({ id: "first" }), APPROVED], actions: UPGRADED },
-  ],
-  [
-    "a repeated approval that no other code can have made void",
-    { calls: [call(0, { told: "unknown" }), APPROVED], actions: [VOTE] },
-    "is told done, but was never executed",
-  ],
-  [
-    "a repeated approval whose first transaction nobody has sent",
-    { calls: [refuse({ id: "other" }), APPROVED], actions: UPGRADED },
-    "is told done, but was never executed",
-  ],
-  [
-    "a repeated order whose first transaction has failed",
-    { calls: [refuse({ id: "first" }), { ...APPROVED, operation: "place" }], actions: UPGRADED },
     "is told done, but was never executed",
   ],
   ["a nonce that is signed again after a recovery", { calls: [{ ...COPY, chainId: "old" }], executions: [RUN] }],

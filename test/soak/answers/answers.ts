@@ -31,7 +31,7 @@ const FAILED_RUNS = join(PACKAGE, ".cache", "answers");
 
 export async function checkAnswers({ seed, times, parallel, checkout, dir, note }: SoakOptions): Promise<SoakReport> {
   const seeds = Array.from({ length: times }, (_, index) => seed + index);
-  const figures = { runs: 0, calls: 0, done: 0, reads: 0, "calls during a starved standstill": 0 };
+  const figures = { runs: 0, calls: 0, done: 0, reads: 0, expired: 0, void: 0, "calls during a starved standstill": 0 };
   const [faults, pairs] = [[] as string[], new Set<string>()];
   const work = async (): Promise<void> => {
     const port = await reservePorts();
@@ -72,6 +72,8 @@ export async function checkAnswers({ seed, times, parallel, checkout, dir, note 
       figures.calls += history.calls.length;
       figures.done += history.calls.filter(({ told }) => told === "done").length;
       figures.reads += history.reads.length;
+      figures.expired += history.calls.filter(({ why, deadline }) => deadline && why === "REQUEST_EXPIRED").length;
+      figures.void += history.calls.filter(({ why }) => why === "REQUEST_VOID").length;
       const standstills = listStandstills(history);
       for (const call of history.calls)
         if (standstills.some((each) => overlaps(each, call))) figures["calls during a starved standstill"]++;

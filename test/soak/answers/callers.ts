@@ -30,7 +30,12 @@ const BURST = { callers: 3, rounds: { kv: 60, orders: 4 }, ms: 5_000 };
 const MASS_REPETITION = { calls: 150, gatewayShare: 0.1 };
 const TWINS_EVERY_MS = 100;
 /** The ways in which a request that waits goes on. An entry that is listed twice is drawn twice as often. */
-const FATES = ["approve", "approve", "approve", "approve", "decline", "decline", "withdrawApproval", "wait"] as const;
+const FATES = [
+  ...(["approve", "approve", "approve", "approve", "decline", "decline", "withdrawApproval", "wait"] as const),
+  ...(["expire", "expire", "suspendAccount", "suspendAccount"] as const),
+];
+/** Time from the opening of a request to its own deadline, and the times from there to an approval, ms. */
+const [DEADLINE_MS, APPROVAL_DELAYS_MS] = [3_000, [-500, -20, 0, 2_500]];
 
 interface Order {
   readonly name: string;
@@ -42,6 +47,9 @@ interface Order {
   readonly variant: Code["variant"];
   /** The order for which this one opens a request. */
   readonly opens?: string;
+  readonly deadline?: Call["deadline"];
+  /** True if a deadline or a suspension can make nodes refuse the call. */
+  readonly mayLapse?: boolean;
   readonly own?: OwnFields & { readonly informedAt: number };
   stored?: { readonly prepared: PreparedTransaction; readonly informedAt: number };
 }
@@ -62,8 +70,9 @@ interface Terms extends Pick<Call, "limitMs" | "limitedBy"> {
 
 const isRead = (entry: string): entry is ReadName => READS.includes(entry as ReadName);
 const isOfLibrary = (entry: EntryName): boolean => !/^(?:command|http|gateway)$/.test(entry);
-/** A gateway has another route for approvals. */
-const canCall = (entry: EntryName, { operation }: Order): boolean => entry !== "gateway" || operation !== "approve";
+/** A gateway has another route for approvals, and lacks the keys of clerks. */
+const canCall = (entry: EntryName, { operation, signer }: Order): boolean =>
+  entry !== "gateway" || (operation !== "approve" && !signer.startsWith("clerk"));
 
 export class Callers {
   readonly #chain: Chain;
@@ -312,26 +321,35 @@ export class Callers {
   }
 
   /**
-   * Ann opens a request, with a key or from stored bytes. Bob approves it, which is the call that executes the order, or
-   * else it ends or keeps waiting. Then Ann makes her call again.
+   * Ann or a new clerk opens a request, with a key or from stored bytes. Bob approves it, which is the call that executes
+   * the order, or else it ends or keeps waiting. He also tries around its deadline, and after the clerk's suspension. Then
+   * the requester makes its call again.
    */
   async #requestAndApprove(): Promise<void> {
-    const approval = this.#createOrder({ signer: "bob", key: "none" }, "grant");
-    const opens = approval.name;
-    const key = this.#random.chance(0.7) ? "signed" : "none";
-    const opening = { ...approval, name: `request for ${opens}`, opens, signer: "ann", key } as const;
+    const random = this.#random;
+    const fate = random.pick(FATES);
+    const signer = fate === "suspendAccount" ? await this.#chain.hireClerk(LONG_LIMIT_MS) : "ann";
+    if (signer === undefined) return;
+    const mayLapse = fate === "expire" || fate === "suspendAccount";
+    const approval = this.#buildOrder({ signer: "bob", key: "none", mayLapse }, "grant");
+    const deadline = fate === "expire" ? { at: this.#now() + DEADLINE_MS, until: Date.now() + DEADLINE_MS } : undefined;
+    const [opens, key] = [approval.name, random.chance(0.7) ? "signed" : "none"] as const;
+    const grant = { ...approval.input, ...(deadline && { until: deadline.until }) };
+    const opening = { ...approval, name: `request for ${opens}`, input: grant, opens, deadline, signer, key };
     this.#orders.push(opening);
     const entry = key === "signed" ? "approval" : "prepare";
     const { told, result } = await this.#call(entry, opening);
     if (told !== "waiting" || result === undefined) return;
     const input = { request: (result as { readonly request: string }).request };
-    const operation = this.#random.pick(FATES);
-    if (operation === "approve") {
-      this.#orders.push({ ...approval, operation, input, key: "signed" });
+    if (fate === "decline") await this.#callAndRead("approval", { ...approval, operation: fate, input });
+    if (fate === "withdrawApproval")
+      await this.#callAndRead("approval", { ...approval, operation: fate, input, signer });
+    if (fate === "suspendAccount")
+      await this.#callAndRead("approval", { ...approval, operation: fate, input: { account: `north/${signer}` } });
+    if (deadline) await sleep(Math.max(0, deadline.at + random.pick(APPROVAL_DELAYS_MS) - this.#now()));
+    if (fate === "approve" || mayLapse) {
+      this.#orders.push({ ...approval, operation: "approve", input, key: "signed" });
       await this.#callAndRead("approval", this.#orders.at(-1)!);
-    } else if (operation !== "wait") {
-      const signer = operation === "decline" ? "bob" : "ann";
-      await this.#callAndRead("approval", { ...approval, operation, input, signer });
     }
     await this.#call(entry, opening);
   }
@@ -362,7 +380,7 @@ export class Callers {
     order: Order,
     { connection, batch = new Batch(), isFromJournal = false, ...limit } = this.#drawTerms(entry),
   ): Promise<Answer> {
-    const { name, operation, input, size, signer, key, variant, opens } = order;
+    const { name, operation, input, size, signer, key, variant, opens, deadline, mayLapse = false } = order;
     const chain = this.#chain;
     const canResend = (entry === "prepare" || entry === "submitMany") && order.stored !== undefined;
     const resent = canResend && (key !== "signed" || this.#random.chance(0.3)) ? order.stored : undefined;
@@ -375,6 +393,7 @@ export class Callers {
       signer,
       key,
       opens,
+      deadline,
       operation,
       ...limit,
       ...(choosesExpiry && { expiresInMs: 5_000 }),
@@ -412,7 +431,7 @@ export class Callers {
       isInBatch: batch.size > 1,
       isDirect: entry !== "gateway" && chain.nodes.some(({ url }) => url === connection.urls[0]),
       lacksSignature,
-      isRefusable: isOwnCode && (operation === "rush" || codes.some((code) => code.variant !== variant)),
+      isRefusable: isOwnCode && (operation === "rush" || mayLapse || codes.some((code) => code.variant !== variant)),
       meetsKeylessCode: key === "signed" && needsKeysOfCode && codes.some((code) => code.variant === "keyless"),
     });
     if (answer.told === "done" && isOfLibrary(entry) && !isResent)

@@ -25,7 +25,7 @@ export interface ChainPlan {
 
 /** Ann and Bob are administrators of one organisation, and Cy has no account. */
 export const SIGNERS = ["ann", "bob", "cy"] as const;
-export type SignerName = (typeof SIGNERS)[number];
+export type SignerName = (typeof SIGNERS)[number] | `clerk${number}`;
 
 const SHORT_EXPIRY_MS = 10_000;
 
@@ -103,6 +103,21 @@ export class Chain extends NetworkProcesses {
   /** Returns a name that no file of the run has. */
   nameFile(kind: string): string {
     return `${kind}${++this.#files}`;
+  }
+
+  /** Adds a clerk with a new key. Resolves with undefined if the chain does not confirm that in time. */
+  async hireClerk(timeoutMs: number): Promise<SignerName | undefined> {
+    const [name, key] = [`clerk${++this.#files}` as const, generateNodeKey()];
+    writeNodeKey(join(this.dir, `${name}.key`), (this.keys[name] = key));
+    const client = new this.library.CairnClient(
+      this.nodes.map(({ url }) => url),
+      { onStale: () => undefined },
+    );
+    const { submit } = client.for("orders", { signer: this.keys.ann, onWarning: () => undefined });
+    return submit.addAccount({ name, roles: ["clerk"], key: key.publicKey }, { timeoutMs }).then(
+      () => name,
+      () => undefined,
+    );
   }
 
   async found(): Promise<void> {

@@ -27,10 +27,7 @@ export function checkHistory(recorded: History): Violation[] {
   const orders = new Map<string, Order>();
   for (const [name, calls] of Map.groupBy(history.calls.map(toOwnEffect), ({ order }) => order)) {
     const runs = executions.get(name) ?? [];
-    const kept = calls.filter(
-      (call) =>
-        /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history) && !isVoid(call, calls, runs, history),
-    );
+    const kept = calls.filter((call) => /^(?:done|waiting)$/.test(call.told) && !isLost(call, runs, history));
     const order = { calls, runs, kept, isBeforeVote: isBeforeVote(calls, runs, history) };
     orders.set(name, order);
     report(judgeExecutions(order, history), calls.at(-1)!);
@@ -83,6 +80,8 @@ function toOwnEffect(call: Call): Call {
 function judgeRequest(call: Call, opening: Order, { calls, runs, kept }: Order, history: Judged): string | undefined {
   const mayBeLost = history.actions.some(({ recovery }) => call.start < (recovery?.stoppedAt ?? 0));
   const hasLapsed = hasKeyEnded(opening, -Infinity, call.end, history);
+  const { at = Infinity, until = Infinity } = call.deadline ?? {};
+  if (runs.some(({ time = 0 }) => time >= until)) return "has its request executed after the deadline";
   switch (call.told) {
     case "done":
       if (call.lacksResult || (mayBeLost && kept.length === 0)) return undefined;
@@ -93,6 +92,7 @@ function judgeRequest(call: Call, opening: Order, { calls, runs, kept }: Order, 
       if (runs.length > 0 && !hasLapsed) return "is told that its request has ended, but it was executed";
       return hasCauseToEnd(call, calls, history) ? undefined : "is told that its request has ended, without a cause";
     case "waiting": {
+      if (call.start > at + MARGIN_MS.library) return "is told waiting after the deadline of its request";
       // After its key has ended, the call opens another request.
       if (hasLapsed) return undefined;
       const earlier = calls.filter((each) => each.end < call.start && !isLost(each, runs, history));
@@ -106,10 +106,12 @@ function judgeRequest(call: Call, opening: Order, { calls, runs, kept }: Order, 
 }
 
 /** Whether something has happened that ends a request in the way that a call is told. */
-function hasCauseToEnd({ why, end }: Call, calls: readonly Call[], { actions }: History): boolean {
+function hasCauseToEnd({ why, end, deadline }: Call, calls: readonly Call[], { actions }: History): boolean {
   const wasCalled = (name: string) => calls.some(({ operation, start }) => operation === name && start < end);
   if (why === "REQUEST_DECLINED") return wasCalled("decline");
   if (why === "REQUEST_WITHDRAWN") return wasCalled("withdrawApproval");
+  if (why === "REQUEST_VOID" && wasCalled("suspendAccount")) return true;
+  if (why === "REQUEST_EXPIRED" && deadline !== undefined && deadline.at <= end) return true;
   const expires = (action: Action) => why === "REQUEST_EXPIRED" && changesTime(action);
   return actions.some((action) => action.start < end && (changesCode(action) || expires(action)));
 }
@@ -147,14 +149,6 @@ function isLost(call: Call, runs: readonly Execution[], { actions }: History): b
     ({ stoppedAt, lastBlock }, at) =>
       call.start < stoppedAt && call.end > (recoveries[at - 1]?.stoppedAt ?? 0) && (call.height ?? 0) > lastBlock,
   );
-}
-
-/** Whether a success without its result is that of an approval which has ended its request without running it. */
-function isVoid(call: Call, calls: readonly Call[], runs: readonly Execution[], { actions }: History): boolean {
-  if (call.operation !== "approve" || !call.lacksResult || runs.length > 0) return false;
-  // Only other code makes a request void.
-  if (!actions.some((action) => changesCode(action) && action.start < call.end)) return false;
-  return calls.some(({ told, id = call.id }) => id === call.id && (told === "not done" || told === "unknown"));
 }
 
 /** Whether the chain's time has jumped a week past the use of a key from before the vote. No jump ends any other key. */
@@ -237,6 +231,8 @@ function judgeTruth(call: Call, order: Order, history: History): string | undefi
     case "done":
       if (call.key === "header") return "has an ignored key, and is not refused";
       if (!kept.includes(call)) return undefined;
+      if (order.calls.some((each) => each.endsRequest && each.end < call.start && !isLost(each, runs, history)))
+        return "is told done, although its request had ended";
       if (!named.some(({ size }) => size === call.size)) return "is told done, but was never executed";
       if (call.lacksResult || named.some(({ result }) => isDeepStrictEqual(result, call.result))) return undefined;
       return call.result === undefined ? "is told done without its result" : "is told another result";

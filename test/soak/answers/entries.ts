@@ -91,9 +91,10 @@ async function submit(request: Request): Promise<Answer> {
     request.input,
     toOptions(request),
   );
-  // A withdrawal has no result.
-  const given = request.operation === "withdrawApproval" ? { status: "withdrawn" } : result;
-  return { id, height, ...readSuccess(given, waiting) };
+  const { operation } = request;
+  if (/^(?:withdrawApproval|suspendAccount)$/.test(operation) || Object(result).status === "declined")
+    return { told: "not done", id, height, why: operation, isOfApplication: true, endsRequest: true };
+  return { id, height, ...readSuccess(result, waiting) };
 }
 
 function prepare(request: Request): Promise<PreparedTransaction> {
@@ -102,11 +103,9 @@ function prepare(request: Request): Promise<PreparedTransaction> {
   return request.store(() => connect(request).prepare(toOperations(request), options));
 }
 
-/** Reads the answer of a transaction that has succeeded. An approval succeeds also if it ends its request as void. */
+/** Reads the answer of a transaction that has succeeded. */
 function readSuccess(result: unknown, waiting: unknown): Answer {
   const { status } = Object(result);
-  if (status === "void" || status === "declined" || status === "withdrawn")
-    return { told: "not done", why: status, isOfApplication: true, endsRequest: true };
   if ((status === "waiting") !== Boolean(waiting)) return { told: "other", why: "the result contradicts waiting" };
   return { told: waiting ? "waiting" : "done", result: readResult(result) };
 }

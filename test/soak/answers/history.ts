@@ -28,7 +28,7 @@ export interface Answer {
   readonly lacksResult?: boolean;
   /** True if the outcome is unknown, and a node still has the transaction. */
   readonly isPending?: boolean | undefined;
-  /** True if the call has succeeded, and its result says that it has ended a request without running it. */
+  /** True if the call has succeeded, and has ended a request without running it. */
   readonly endsRequest?: boolean;
 }
 
@@ -59,7 +59,8 @@ export interface Call extends Answer, Period {
   readonly lacksSignature?: boolean;
   /** The order for which the call opens a request. The call itself executes nothing. */
   readonly opens?: string | undefined;
-  /** An approval succeeds also if it ends its request as void, which only its result tells. */
+  /** The deadline of that request: `at` in the time of the run, and `until` in ms since the epoch. */
+  readonly deadline?: { readonly at: number; readonly until: number } | undefined;
   readonly operation?: string;
   /** The lifetime that the caller has chosen, if any. */
   readonly expiresInMs?: number | undefined;

@@ -24,7 +24,7 @@ export interface Code {
 
 /**
  * Each execution gets a serial number, and its result resembles an approval. `admit` refuses `rush` half of the time, and a
- * large amount can fail.
+ * large amount can fail. An administrator approves a `grant`, which another one or a clerk has asked for.
  */
 function buildSource({ variant, version }: Code): string {
   const { hasKeys, fields } = VARIANTS[variant];
@@ -33,7 +33,7 @@ import { accounts, approvedBy } from "cairn-ledger/accounts/v2";
 import { anybody, application, collection, fail } from "cairn-ledger/application";
 import { z } from "zod";
 
-const input = z.object({ order: z.string(), size: z.int(), amount: z.int(), ${fields} });
+const input = z.object({ order: z.string(), size: z.int(), amount: z.int(), until: z.int().optional(), ${fields} });
 
 function execute({ order, size, amount }: any, { log, totals }: any) {
   const serial = (totals.get("") ?? 0) + 1;
@@ -44,16 +44,21 @@ function execute({ order, size, amount }: any, { log, totals }: any) {
   return { serial, text: "x".repeat(size), approvedBy: [], missing: 0 };
 }
 
+const byTwo = approvedBy(
+  (_: any, __: any, { roles }: any) => [{ role: roles[0] }, { role: "admin" }],
+  { deadline: ({ until = Number.MAX_SAFE_INTEGER }: any) => until },
+);
+
 const define = () =>
   application("orders", { log: collection<any, number>().versioned(), totals: collection<number>(), stock: collection<any, number>() })
     .strict()${hasKeys ? ".idempotencyKeys()" : ""}
-    .use(accounts())
+    .use(accounts({ roles: ["clerk"] }))
     .admit((names, { totals }) => {
       if (names.includes("rush") && (totals.get("") ?? 0) % 16 >= 8) fail("CLOSED", "rush orders are closed");
     })
     .operation("place", input, anybody, execute)
     .operation("rush", input, anybody, execute)
-    .operation("grant", input, approvedBy({ role: "admin", count: 2 }), execute)
+    .operation("grant", input, byTwo, execute)
     .operation("fill", z.object({ count: z.int() }), anybody, ({ count }, { stock }) => {
       for (let i = 0; i < count; i++) stock.set(i, { i });
     })
