@@ -1,5 +1,5 @@
 /**
- * The oracle of scheduled calls [Q2] [Q3] [Q7] [Q8]. An independent model records what the application schedules. Each
+ * The oracle of scheduled calls [Q2] [Q3] [Q7] [Q8] [Q10]. An independent model records what the application schedules. Each
  * call must run once, not early, and in order among the calls of its party (the owner of a call queue). Due deadline
  * calls must run first, and no call may be lost.
  */
@@ -14,7 +14,7 @@ import { isFailureReceipt } from "../../../chain/execution/failureReceipt.ts";
 import { CHAIN_PARTY, listFirstWaitingCalls } from "../../../chain/execution/schedule.ts";
 import { getUsageCaps } from "../../../chain/producers/usageCaps.ts";
 import type { ProducerSets } from "../../../chain/producers/producerSets.ts";
-import { SHARE_RULES } from "../../../chain/versions.ts";
+import { FOLLOW_UP_RULES, SHARE_RULES } from "../../../chain/versions.ts";
 import { RuleBroken } from "../violation.ts";
 
 /** Maximum time after its block to which the chain may postpone a call that was scheduled by another call, ms. */
@@ -138,6 +138,7 @@ export class ScheduledCallOracle {
       const caller = { height, index, time, author: decoded.value.author, party: call?.party, call };
       if (!isFailureReceipt(getElement(receipts, index))) this.#applySchedulerActions(actions, caller);
       else if (call !== undefined && this.#hasKinds) this.#onCallFailed(call, actions, caller);
+      else if (rules >= FOLLOW_UP_RULES) this.#onSubmissionFailed(actions, caller);
       this.#mayForgetFailures ||= this.#failed.size > FAILURES_KEPT;
     }
     this.#actions.clear();
@@ -185,6 +186,12 @@ export class ScheduledCallOracle {
     if (repeats) this.#applySchedulerActions([first], caller);
     const key = repeats ? `${call.key}@${call.plannedAt}` : call.key;
     if (!this.#byKey.has(key)) this.#failed.set(key, { ...call, key });
+  }
+
+  /** A failed transaction leaves its first change of the schedule, if that is a follow-up with a new key. */
+  #onSubmissionFailed([first]: readonly Action[], caller: Caller): void {
+    if (first?.does !== "schedule" || first.repeats !== true || first.kind !== "background") return;
+    if (!this.#byKey.has(first.key) && !this.#failed.has(first.key)) this.#applySchedulerActions([first], caller);
   }
 
   #applySchedulerActions(actions: readonly Action[], caller: Caller): void {
