@@ -75,7 +75,11 @@ const ACCOUNT_CODES = {
     "The request of a repeated call has become void. Under `accounts/v1`: the request has expired, or its proposer's key or role, or the application, has changed.",
   NOT_A_PARTY: "The policy of the operation does not name this account for this step.",
   PARTIES_CHANGED:
-    "The policy names other parties than the request. Send `approve` alone, which ends the request, and ask again.",
+    "The policy names other parties than the request. An `approve` that is sent alone ends the request, so ask again.",
+  DEADLINE_PASSED: "The time that the operation's `deadline` gives has passed.",
+  NO_RELEASE: "A request has a reservation, but the present code has no `release` for it.",
+  SUSPENDED: "An administrator has suspended the account.",
+  NOT_SUSPENDED: "The account has no suspension to lift, or the request is for an earlier one.",
   WRONG_SEAL: "A sealed value names another sealer or subject than the operation demands, or lacks a recipient.",
   WRONG_DISCLOSURE: "The value and the salt are not those behind the hash of the sealed value.",
   APPROVALS_MISSING: "An operation has called another that needs more approvals than the calling operation has.",

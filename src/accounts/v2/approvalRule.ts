@@ -33,6 +33,8 @@ export interface RequiredApprovals {
   readonly atLeast?: ApprovalOptions["atLeast"] | undefined;
   /** New public keys that the operation assigns to accounts. */
   readonly keys?: readonly string[];
+  /** Numbers the event that the request answers, such as a suspension. Another number makes the request void. */
+  readonly occasion?: number | undefined;
   /** The account that the operation changes. */
   readonly subject?: string;
   /**

@@ -12,6 +12,7 @@ import { library } from "../../application/libraryMode.ts";
 import { countApprovals, isPartyMember } from "./approvalParties.ts";
 import { getAccount } from "./members.ts";
 import {
+  type Account,
   ADMIN,
   type Approver,
   type Caller,
@@ -32,7 +33,7 @@ export interface ConfirmationNotice {
 
 /**
  * Sets an account's roles by `write`, and records what one administrator has granted alone. A change that two
- * administrators have approved confirms the account. With `adminApprovals: 1`, one is as good as two.
+ * administrators have approved confirms the roles, but not the account, whose keys they have not seen. With `adminApprovals: 1`, one is as good as two.
  */
 export function grantRoles(
   name: string,
@@ -46,7 +47,15 @@ export function grantRoles(
   // The approvers are looked up first, because one of them may be giving up the role of an administrator.
   const isAlone = isRecorded && adminApprovals > 1 && !hasSecondAdmin(state, context);
   write();
-  if (!isAlone) return before?.unconfirmed && storeGrants(state, name, []);
+  if (!isAlone)
+    return (
+      before?.unconfirmed &&
+      storeGrants(
+        state,
+        name,
+        before.unconfirmed.filter(({ role }) => role === undefined),
+      )
+    );
   const by = context.caller.name;
   if (before === undefined) return storeGrants(state, name, [{ by }]);
   const { roles } = getAccount(state, name);
@@ -72,6 +81,12 @@ function storeGrants(state: State, name: string, grants: readonly Grant[]): Conf
 function describeConfirmation(name: string, admin: string, roles: readonly string[]): string {
   const call = `confirmRoles(${JSON.stringify({ account: name, roles })})`;
   return `in approvals, ${name} counts as ${admin} until another administrator calls ${call}`;
+}
+
+/** Fails for an account that one administrator has added alone. As an administrator, it could confirm itself. */
+export function requireConfirmedKeys(name: string, { unconfirmed, roles }: Account): void {
+  const addition = unconfirmed?.find(({ role }) => role === undefined);
+  if (addition) failOperation("UNCONFIRMED", describeConfirmation(name, addition.by, roles));
 }
 
 /** Confirms the grants of other administrators. The input has the roles, so that no later grant is confirmed unseen. */

@@ -117,7 +117,7 @@ export function findOrMakeRequest<Input>(
 ): RequestWithId & { readonly isEqual?: true; readonly json?: string } {
   const { version, time, height } = context;
   const caller = toCaller(approvals[0] as Signer);
-  const { parties, atLeast, keys, subject, namesAll = false } = demand(parsed, state, caller);
+  const { parties, atLeast, keys, subject, occasion, namesAll = false } = demand(parsed, state, caller);
   const terms = resolveApprovalPolicy(parties, atLeast, caller, state);
   requireCallerInFirstParty(caller, terms);
   const digest = hasInbox(state) && !isNested && terms.needed > 1 && hashOperationCall(operation, input, caller, terms);
@@ -146,6 +146,7 @@ export function findOrMakeRequest<Input>(
   }
   if (keys !== undefined) request.keys = keys;
   if (subject !== undefined) request.subject = subject;
+  if (occasion !== undefined) request.occasion = occasion;
   if (namesAll) request.untilChange = getNextChangeNumber(state);
   if (isAdministration) request.isAdministration = true;
   if (digest) request.digest = digest;

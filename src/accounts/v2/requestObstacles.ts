@@ -27,6 +27,8 @@ export function findApprovalPolicyChange<Input>(
   currentCall.state = state;
   try {
     const demand = rule.demand(input, state, caller);
+    if (demand.occasion !== request.occasion)
+      return { reason: "NOT_SUSPENDED", message: "the request is for an earlier suspension; ask again" };
     const { parties, needed } = resolveApprovalPolicy(demand.parties, demand.atLeast, caller, state);
     if (JSON.stringify(request.parties) === JSON.stringify(parties) && request.needed === needed) return undefined;
   } catch (error) {

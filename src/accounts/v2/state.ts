@@ -208,6 +208,8 @@ export interface OpenRequest extends Requested, Terms {
   readonly keys?: readonly string[];
   /** The account that the request changes, which cannot decline it. */
   readonly subject?: string;
+  /** The number of the suspension that the request lifts. */
+  readonly occasion?: number;
   /** Sequence number of the next addition or removal of an organisation, if that change voids the request. */
   readonly untilChange?: number;
   /** True if the request changes accounts or organisations. */

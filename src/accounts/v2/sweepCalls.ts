@@ -4,14 +4,24 @@
  */
 import type { CallContext } from "../../application/index.ts";
 import { findDueTime, type Refusal, scheduleBackgroundCall } from "../../application/jobs/backgroundCalls.ts";
+import type { PieceCall } from "../../application/jobs/pieces.ts";
 import { library } from "../../application/libraryMode.ts";
+import { ANY_PARTY, type View } from "./state.ts";
 
 export const SWEEP_OPERATION = "cairn.requests";
 
 /** The input of a sweep. `after` is the place in an index up to which it has come. */
 export type Sweep =
-  /** Ends the requests that an organisation has opened, as their deadlines pass. */
-  | { readonly kind: "expiry"; readonly name: string; readonly after?: readonly [number, string] | undefined }
+  /**
+   * Ends the requests that an organisation has opened, as their deadlines pass. With an empty name, it ends those of earlier
+   * code, up to the deadline `until`.
+   */
+  | {
+      readonly kind: "expiry";
+      readonly name: string;
+      readonly after?: readonly [number, string];
+      readonly until?: number;
+    }
   /** Ends the void requests that name an organisation, or all of them if the name is empty. */
   | { readonly kind: "organisation"; readonly name: string; readonly after?: readonly [number, string] }
   /** Ends the void requests of an account. */
@@ -31,8 +41,22 @@ export function toSweepKey({ kind, name }: Pick<Sweep, "kind" | "name">): string
  * @returns the refusal, or undefined if the sweep is scheduled
  */
 export function scheduleSweep(sweep: Sweep, context: CallContext, at = 0, party?: string): Refusal | undefined {
-  const call = { key: toSweepKey(sweep), name: SWEEP_OPERATION, input: sweep, party };
-  return scheduleBackgroundCall(context, call, at, sweep.kind === "request");
+  return scheduleBackgroundCall(context, { ...toCall(sweep), party }, at, sweep.kind === "request");
+}
+
+function toCall(sweep: Sweep): PieceCall {
+  return { key: toSweepKey(sweep), name: SWEEP_OPERATION, input: sweep };
+}
+
+/** Plans the sweep for the requests that wait when new code takes effect, since earlier code may have watched none. */
+export function planCatchUp({
+  operationRequests,
+}: View): { readonly call: PieceCall; readonly at: number } | undefined {
+  const [at, until] = [false, true].map(
+    (reverse) => [...operationRequests.by("party").keys({ prefix: [ANY_PARTY], reverse, limit: 1 })][0]?.[1],
+  );
+  if (at === undefined || until === undefined) return undefined;
+  return { call: toCall({ kind: "expiry", name: ANY_PARTY, until }), at };
 }
 
 /** Makes sure that an organisation's sweep of expired requests runs at a deadline or before. @returns the refusal */

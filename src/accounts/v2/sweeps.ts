@@ -47,7 +47,9 @@ function listVisits(sweep: Exclude<Sweep, { kind: "release" }>, { operationReque
     return Array.from(ids, (id) => ({ id, dueAt: 0, rest: { ...sweep, after: id } }));
   }
   const after = sweep.after && ([name, ...sweep.after] as const);
-  return Array.from(operationRequests.by("party").keys({ prefix: [name], after, limit: PAGE_SIZE }), ([, at, id]) => ({
+  const before = "until" in sweep ? ([name, sweep.until + 1] as const) : undefined;
+  const rows = operationRequests.by("party").keys({ prefix: [name], after, before, limit: PAGE_SIZE });
+  return Array.from(rows, ([, at, id]) => ({
     id,
     dueAt: sweep.kind === "expiry" ? at : 0,
     rest: { ...sweep, after: [at, id] },

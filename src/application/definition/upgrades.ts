@@ -1,10 +1,12 @@
 /** Writes the initial state of an application, and brings a state to a later version. */
 import { utf8 } from "../../../base/bytes.ts";
 import type { Application, MigrationPlace, StateAccess } from "../../../chain/execution/application.ts";
+import { toCallIndexKey } from "../../../chain/execution/calls/scheduleRecords.ts";
 import { PIECE_RULES, STRICT_INPUT_RULES } from "../../../chain/versions.ts";
 import { listVersionedCollections } from "../history/declarations.ts";
 import { HistoryRecorder } from "../history/historyRecorder.ts";
 import { VERSION_KEY } from "../indexes.ts";
+import { trySchedulePiece } from "../jobs/pieces.ts";
 import type { Parts } from "../parts.ts";
 import { type Schema, validate } from "../schema.ts";
 import { isSurelyKept } from "../shortcuts.ts";
@@ -75,6 +77,12 @@ export function prepareState(
   rules: number,
   place?: MigrationPlace,
 ): Iterator<unknown> | undefined {
+  // Trusted code is prepared before every block, and a packed file only when it takes effect.
+  if (library.isIsolated && library.followsRules9 && place?.scheduler) {
+    const planned = definition.application.backgroundCall?.planCatchUp(definition.states.getView(access) as never);
+    if (planned && !access.get(toCallIndexKey(planned.call.key)))
+      trySchedulePiece(place.scheduler, planned.call, planned.at);
+  }
   if (definition.previous === undefined) return undefined;
   const canUseMigrator = rules >= PIECE_RULES && place && !definition.findHandWritten();
   if (canUseMigrator && definition.findInForce(version).version === version)

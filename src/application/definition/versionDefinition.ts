@@ -2,6 +2,7 @@
 import type { Application, OperationWatcher, QueryContext } from "../../../chain/execution/application.ts";
 import type { AdmissionContext, CallContext } from "../guard.ts";
 import type { Converters, FormChangesByCollection } from "../history/versionConversion.ts";
+import type { PieceCall } from "../jobs/pieces.ts";
 import type { SignerAccounts } from "../legacy/usedKeys.ts";
 import type { Parts } from "../parts.ts";
 import type { Operation } from "../running/operations.ts";
@@ -31,6 +32,8 @@ export interface UpgradeHook {
 export interface BackgroundCall {
   readonly name: string;
   run(input: never, state: never, context: CallContext): unknown;
+  /** Returns the call that a packed file needs when it takes effect, because earlier code may have left work undone. */
+  planCatchUp(state: never): { readonly call: PieceCall; readonly at: number } | undefined;
 }
 
 export type AnyMigration = Converters | ((state: never) => Iterator<unknown>);

@@ -1,6 +1,5 @@
 /** Lets an extension, such as accounts, schedule its own background calls. Only code that follows rules 9 has them. */
 import { fromUtf8 } from "../../../base/bytes.ts";
-import { SCHEDULED_TIME_MAX } from "../../../chain/constants.ts";
 import type { ApplicationRefusal } from "../../../chain/execution/application.ts";
 import { toCallIndexKey } from "../../../chain/execution/calls/scheduleRecords.ts";
 import { PIECE_RULES } from "../../../chain/versions.ts";
@@ -30,7 +29,7 @@ export function scheduleBackgroundCall(
   const { context: execution, principal } = findScope(context);
   if (!library.followsRules9 || execution.rules < PIECE_RULES || !execution.scheduler) return NEEDS_RULES;
   const owned = { ...call, party: call.party ?? principal?.party };
-  return trySchedulePiece(execution.scheduler, owned, Math.min(at, SCHEDULED_TIME_MAX), isFollowUp);
+  return trySchedulePiece(execution.scheduler, owned, at, isFollowUp);
 }
 
 /** Returns the time for which a call is scheduled, ms; Infinity if none waits under this key. */

@@ -3,6 +3,7 @@
  * schedules the next. The caller stores its cursor in the state, and throws on a failure. The chain sizes the pieces in
  * `chain/execution/jobBatchLimiter.ts`.
  */
+import { SCHEDULED_TIME_MAX } from "../../../chain/constants.ts";
 import {
   type ApplicationRefusal,
   type ExecutionContext,
@@ -45,7 +46,7 @@ export function trySchedulePiece(
   const terms = { steps: PIECE_STEPS, party, kind: "background" } as const;
   return scheduler.schedule(
     key,
-    at,
+    Math.min(at, SCHEDULED_TIME_MAX),
     JSON.stringify({ [name]: input }),
     isFollowUp ? { ...terms, repeats: true } : terms,
   );

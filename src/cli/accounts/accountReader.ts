@@ -121,9 +121,18 @@ export class AccountReader {
   }
 
   /** Lists the waiting requests that an account has opened. Unlike `pendingApprovals`, this includes blocked ones. */
-  async listOpenedBy(account: string, operations?: readonly string[]): Promise<WaitingRequest[]> {
+  listOpenedBy(account: string, operations?: readonly string[]): Promise<WaitingRequest[]> {
+    return this.#listIndexed("requester", account, operations);
+  }
+
+  /** Lists the waiting requests that name an organisation, blocked ones included. */
+  listNaming(organisation: string): Promise<WaitingRequest[]> {
+    return this.#listIndexed("party", [organisation]);
+  }
+
+  async #listIndexed(index: string, value: unknown, operations?: readonly string[]): Promise<WaitingRequest[]> {
     const ids: string[] = [];
-    const query = { index: "requester", value: JSON.stringify(account), limit: 1_000 };
+    const query = { index, value: JSON.stringify(value), limit: 1_000 };
     for (let cursor: string | null | undefined; cursor !== null;) {
       const page: EntryPage = await this.#readRequestEntries({ ...query, cursor });
       for (const { id, operation } of page.entries) if (operations?.includes(operation) !== false) ids.push(id);

@@ -27,6 +27,8 @@ export async function approveCommand(ids: string[], flags: Flags["approve"]): Pr
   const views = all
     ? (await reader.listPending({ account: user.name })).filter(isSelected)
     : await findRequests(reader, ids);
+  if (views.length === 0 && (operation ?? requester) !== undefined)
+    throw new Failure("refused", `no request that waits for ${user.name} fits; cairn requests lists them all`);
   return signPlan(reader, user, await tryPlan(reader, user, planDecisions("approve", views), views, flags), flags);
 }
 

@@ -15,7 +15,13 @@ export async function accountsListCommand(flags: Flags["accountsList"]): Promise
   if (organisation !== undefined) await reader.requireOrganisation(organisation);
   const accounts = (await reader.listAccounts(organisation)).filter(({ active }) => active || flags.removed);
   const changes = await listWaitingChanges(reader, accounts);
-  const hints = [...(await hintAtApprovals(reader, changes)), ...(await hintAtConfirmations(reader, accounts))];
+  const hints = [
+    ...(await hintAtApprovals(
+      reader,
+      changes.filter(({ blockedBy }) => blockedBy === undefined),
+    )),
+    ...(await hintAtConfirmations(reader, accounts)),
+  ];
   const requests = await mapConcurrently(changes, async (change) => ({
     ...change,
     canApprove: (await findApprovers(reader, change)).canApprove.map(({ name }) => name),
@@ -44,5 +50,6 @@ function describeAccountStatus({ active, suspended, unconfirmed }: NamedAccount)
 }
 
 function formatChange(change: WaitingRequest): string {
-  return `request ${shortenId(change.request)} of ${change.requester} waits: ${formatCall(change)}`;
+  const state = change.blockedBy === undefined ? "waits" : `is blocked by ${change.blockedBy}`;
+  return `request ${shortenId(change.request)} of ${change.requester} ${state}: ${formatCall(change)}`;
 }

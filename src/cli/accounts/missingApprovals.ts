@@ -76,13 +76,11 @@ export async function hintAtConfirmations(reader: AccountReader, accounts: reado
   const unconfirmed = accounts.filter((each) => canSign(each) && each.unconfirmed !== undefined);
   const texts = await mapConcurrently(unconfirmed, async (account) => {
     const colleagues = await reader.listAccounts(account.organisation);
-    const admins = colleagues.filter(({ name, roles }) => roles.includes(ADMIN) && canConfirm(name, account));
-    return (
-      listSome(
-        admins.map(({ name }) => name),
-        "or",
-      ) || "another administrator"
-    );
+    const admins = colleagues.filter(({ roles }) => roles.includes(ADMIN)).map(({ name }) => name);
+    // An administrator confirms all grants but their own, so one who has made some needs a colleague.
+    const alone = admins.filter((name) => account.unconfirmed?.every(({ by }) => by !== name));
+    const together = admins.filter((name) => canConfirm(name, account));
+    return listSome(alone, "or") || listSome(together.slice(0, 2), "and") || "another administrator";
   });
   return Array.from(
     Map.groupBy(unconfirmed, (_, index) => texts[index]!),

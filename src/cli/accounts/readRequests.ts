@@ -37,7 +37,7 @@ export async function requestsListCommand(flags: Flags["requestsList"]): Promise
     return printResult(flags, select(await reader.listUnreleased()), ({ requests }) => formatUnreleased(requests));
   if (organisation !== undefined) {
     await reader.requireOrganisation(organisation);
-    return print(await reader.listPending({ organisation }), `waits for ${organisation}`);
+    return print(await reader.listNaming(organisation), `waits for ${organisation}`);
   }
   const account = await chooseAccount(reader, flags);
   return mine

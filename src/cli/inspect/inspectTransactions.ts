@@ -205,11 +205,9 @@ function formatResult(receipt: unknown, { operations }: DecodedTransaction, requ
   const now = first === undefined ? "" : `${first}${others.length === 0 ? "" : ", ..."}`;
   if (steps.some(({ status }) => status === "waiting"))
     return now === "waiting" ? now : `requested${now && `; now ${now}`}`;
-  const verdict =
-    isSuccessReceipt(receipt) === false
-      ? "no effect"
-      : describeFailedApprovals(receipt).length > 0
-        ? "not counted"
-        : "ok";
+  const failed = describeFailedApprovals(receipt).length;
+  const executed = steps.filter(({ status }) => status === "executed").length;
+  if (failed > 0 && executed > 0) return `${executed} executed, ${failed} not counted`;
+  const verdict = isSuccessReceipt(receipt) === false ? "no effect" : failed > 0 ? "not counted" : "ok";
   return `${verdict}${now && `; request ${now}`}`;
 }

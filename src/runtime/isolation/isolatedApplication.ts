@@ -396,7 +396,8 @@ class IsolatedApplication implements IsolatedCallHandle {
    * paused.
    */
   #runMigration(state: StateAccess, facts: readonly unknown[], reach: CallCapabilities): Iterator<unknown> | undefined {
-    if (facts[0] === 1) return undefined;
+    // Version 1 has no migration, but a file of format 4 may schedule a call when it follows another.
+    if (facts[0] === 1 && !(this.#hasFormat4 && reach.scheduler && facts[2] !== 1)) return undefined;
     const machine = getMachine(this.#isolated).copy();
     const host = this.#createHostFunctions(machine, { ...reach, read: state, write: state });
     const texts = ["migrate", "", JSON.stringify(facts)] as const;

@@ -161,14 +161,15 @@ test("Only another administrator of the organisation confirms an account, and on
   expect(listGrants()).toBeUndefined();
 });
 
-test("A change that two administrators approve confirms the account, also as a nested call", () => {
+test("A change that two administrators approve confirms its roles or its new account, also as a nested call", () => {
   const { chain, as, add, give } = begin();
   const listGrants = (name: string) => chain.state.namedAccounts.get(`north/${name}`)?.unconfirmed;
   add("ann", "dan");
   as("bob").approve({ request: give("ann", "dan", "boss").request });
   as("bob").approve({ request: as("ann").hire({ name: "eve" }).result.request });
-  as("dan").approve({ request: as("ann").hire({ name: "fay" }).result.request });
-  expect(["dan", "eve", "fay"].map(listGrants)).toEqual([undefined, undefined, [{ by: "north/ann" }]]);
+  as("eve").approve({ request: as("ann").hire({ name: "fay" }).result.request });
+  expect(["dan", "eve", "fay"].map(listGrants)).toEqual([[{ by: "north/ann" }], undefined, [{ by: "north/ann" }]]);
+  expect(() => give("ann", "dan", "admin")).toThrow(failure("UNCONFIRMED"));
 });
 
 test("With adminApprovals: 1, an account needs no confirmation", () => {

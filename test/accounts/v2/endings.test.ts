@@ -1,7 +1,8 @@
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
 import { application, collection } from "../../../src/application/index.ts";
+import { library } from "../../../src/application/libraryMode.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { underRules8 } from "../../application/earlierRules.ts";
 import { defineTill } from "./till.ts";
@@ -207,6 +208,22 @@ test("A kept request of a version without reserve reserves before it runs, relea
   expect(next.state.operationRequests.get(left!)?.status).toBe("expired");
 });
 
+test("A packed file records the expiry of a request that a file of 0.8.0 has opened in the same version", () => {
+  const define = () =>
+    application("x", {})
+      .use(accounts())
+      .operation("go", z.object({}), approvedBy({ role: "admin", count: 2 }), () => undefined);
+  onTestFinished(() => void (library.isIsolated = false));
+  Object.assign(library, { isIsolated: true, followsRules9: false });
+  const chain = testChain(define(), { initialState: { organisations } });
+  const { request } = chain.as("ann").go().result;
+  expect(chain.state.operationRequests.get(request)).not.toHaveProperty("isWatched");
+  library.followsRules9 = true;
+  const next = chain.upgrade(define());
+  next.time += 7 * 86_400_000;
+  expect(listEvents(next.requestCalls)).toMatchObject([{ requestEnded: { request, status: "expired", input: {} } }]);
+});
+
 test("A reservation stays on record if the next version cannot release it", () => {
   vi.spyOn(process, "emitWarning").mockReturnValue();
   const { code, chain, pay } = begin();
@@ -278,9 +295,20 @@ describe("suspension", () => {
     expect(till.chain.query.requestStatus(request)?.status).toBe("void");
   });
 
+  test("A request to lift a suspension does not lift a later one", () => {
+    const till = begin(false);
+    const { chain } = till;
+    chain.as("ann").suspendAccount(cy);
+    const { request } = chain.as("ann").liftSuspension(cy).result;
+    lift(till);
+    chain.as("ann").suspendAccount(cy);
+    expect(() => chain.as("bob").approve({ request })).toThrow("the request is for an earlier suspension");
+  });
+
   test("No administrator can be suspended, and no suspended account can become one", () => {
     const { chain } = begin();
     expect(() => chain.as("ann").suspendAccount({ account: "north/bob" })).toThrow(failure("NO_RIGHT"));
+    chain.as("bob").confirmRoles({ ...cy, roles: ["clerk"] });
     const { request } = chain.as("ann").setRoles({ ...cy, roles: ["admin"] }).result;
     chain.as("ann").suspendAccount(cy);
     expect(() => chain.as("bob").approve({ request })).toThrow(failure("SUSPENDED"));
