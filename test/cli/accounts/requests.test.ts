@@ -97,10 +97,11 @@ describe.each(["with", "without"] as const)("%s the option inbox", (which) => {
     expect(status).toBe(0);
   });
 
-  test("The list of one's own requests has those that are blocked, and none of other accounts", async () => {
+  test("The lists of an account and of an organisation have the requests that are blocked", async () => {
     const { request } = (await as("sam").submit.pay({ id: "blocked" })).result;
     await as("sam").submit.close({ id: "blocked" });
     expect(await json("requests --mine --account south/sam")).toMatchObject({ requests: [{ request }] });
+    expect((await json("requests --organisation south")).requests).toContainEqual(expect.objectContaining({ request }));
     expect(await json("requests --mine --key sue")).toEqual({ requests: [] });
   });
 
@@ -141,6 +142,7 @@ describe.each(["with", "without"] as const)("%s the option inbox", (which) => {
     ["requests approve --key bob", 2, "either the ids of requests, or --all"],
     ["requests approve 0123456789ab --all --key bob", 2, "either the ids of requests, or --all"],
     ["requests approve 0123456789ab --operation pay --key bob", 2, "need --all"],
+    ["requests approve --all --operation Pay --key bob", 1, "no request that waits for north/bob fits"],
     ["requests approve --all", 2, "give the key of your account"],
     ["requests aprove 0123456789ab", 2, "approve"],
   ])("The command %s is refused with its reason", async (line, status, message) => {
