@@ -13,8 +13,9 @@ const PACK_AGAIN =
   "A file of release 0.8.0 or earlier cannot run the work that a newer file has stored, so pack its sources again with this release.";
 
 const KEEP_RESERVATIONS =
-  "Keep reserve and release, and let only release give a reservation back. If the form or the unit of the value " +
-  "changes, convert the earlier ones in release and in the operation: reservedIn is the version that has reserved.\n";
+  "If the form or the unit of a reservation changes, or reserve takes more than before, convert the earlier ones with " +
+  "convertReservations, and nowhere else. Keep release, and let only it give a reservation back. Declare a field only " +
+  "if its other value is right, as with a new fee, or a balance that the migration records. The trial then ignores that field.\n";
 
 const ASK_A_NODE =
   "Name a running node that has the code with --url. If you must sign offline, run cairn code try on a backup, and then give --force.";

@@ -29,6 +29,7 @@ export type { LoginOperations } from "./logins.ts";
 export type { Founding } from "./members.ts";
 export type { ApprovalOptions, Party } from "./approvalParties.ts";
 export type { PendingPage, RequestView, WaitingRequest } from "./requestViews.ts";
+export { convertReservations } from "./reservationConverters.ts";
 export type { ReleaseContext, ReservationOptions, ReserveContext } from "./reservations.ts";
 export { disclosed, requireSealed, type SealedTerms } from "./sealed.ts";
 export { type Disclosure, isSealed, type Sealed } from "./sealedFormat.ts";

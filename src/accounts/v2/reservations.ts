@@ -7,6 +7,7 @@ import { findNonJsonValue } from "../../application/json.ts";
 import { findOperation, findScope, makeCallContext, requireSyncResult } from "../../application/running/operations.ts";
 import type { RoleOf } from "../v1/guards.ts";
 import { toCaller } from "./members.ts";
+import { convertReservation } from "./reservationConverters.ts";
 import {
   type Caller,
   type Cancellation,
@@ -32,10 +33,7 @@ export interface ReserveContext<Role extends string = string> extends OperationC
 }
 
 /** The context of `release`. */
-export interface ReleaseContext<Role extends string = string> extends ReserveContext<Role>, Cancellation {
-  /** The version of the application that has reserved. After an upgrade, the value has the form of that version. */
-  readonly reservedIn: number;
-}
+export interface ReleaseContext<Role extends string = string> extends ReserveContext<Role>, Cancellation {}
 
 /** The options of `approvedBy` that hold something back while a request waits. Give both or none. */
 export interface ReservationOptions<P, Input, Reserved> {
@@ -81,11 +79,12 @@ export function reserve(
 
 /** Calls `release`, and stores nothing. */
 export function release(id: string, ended: UnreleasedRequest, context: CallContext): void {
-  const { operation, author, reserved, ...told } = structuredCopy(ended);
+  const { operation, author, reserved, reservedIn, ...told } = structuredCopy(ended);
   const run =
     findRule(operation, context)?.release ??
     failOperation("NO_RELEASE", `the present code has no release for ${operation}; propose code that has it`);
-  runForRequester(operation, run, reserved, { request: id, ...told }, author, context);
+  const value = convertReservation(operation, { value: reserved, version: reservedIn }, context);
+  runForRequester(operation, run, value, { request: id, ...told }, author, context);
 }
 
 /** A failed `release` may have changed its arguments, which are stored afterwards. */

@@ -182,6 +182,7 @@ export interface UnreleasedRequest extends Cancellation {
   readonly caller: Caller;
   /** The key that has signed the request. */
   readonly author: string;
+  /** The result of `reserve`, in the form of the version `reservedIn`. */
   readonly reserved: unknown;
   readonly reservedIn: number;
 }

@@ -100,10 +100,13 @@ export interface Losses<Old, Operation extends string = string> {
   readonly entries?: readonly NamesOf<Old, "collection">[];
   /** Versioned collections whose earlier values cannot be read afterwards. */
   readonly history?: readonly NamesOf<Old, "collection">[];
-  /** Operations whose waiting requests end, or run with another input. */
+  /** Operations whose waiting requests end, fail, or run with another input. */
   readonly requests?: readonly Operation[];
-  /** Operations whose reservations are not released, or with another effect than before. */
-  readonly reservations?: readonly Operation[];
+  /**
+   * Fields that the end of a waiting request changes in another way than before the upgrade, such as
+   * `"cash.openingCents"`, and operations whose reservations cannot be released.
+   */
+  readonly reservations?: readonly string[];
   /** Operations and jobs whose waiting or failed calls cannot run, or run with another input. */
   readonly calls?: readonly (Operation | NamesOf<Old, "job">)[];
   /** Roles that accounts still hold, and that the new version does not declare. */

@@ -11,17 +11,13 @@ const DEPTH_MAX = 32;
 const ROUNDING_ERROR = 1e-12;
 
 export interface EndingStates {
-  readonly stored: StateView;
   readonly migrated: StateView;
-  /** The stored state after the code in force has ended the requests. */
-  readonly endedBefore: StateView;
-  /** The state `endedBefore` after the migration. */
+  /** The state in which the code in force has ended the requests, after the migration. */
   readonly expected: StateView;
   /** The migrated state after the proposed code has ended the requests. */
   readonly actual: StateView;
-  /** The state keys of the entries that each code has written. */
-  readonly writtenBefore: readonly string[];
-  readonly writtenAfter: readonly string[];
+  /** The state keys of the entries that either code has written. */
+  readonly written: readonly string[];
   /** The collections in which the migration changes entries. */
   readonly migratedCollections: readonly string[];
 }
@@ -30,6 +26,13 @@ export interface EndingStates {
 export interface Place {
   readonly key: string;
   readonly field: string;
+}
+
+export interface Difference extends Place {
+  readonly expected: unknown;
+  readonly actual: unknown;
+  /** Whether the migrated state lacks the field. */
+  readonly isNew: boolean;
 }
 
 /** Returns the values within some JSON that have no fields themselves, by their paths. */
@@ -51,13 +54,18 @@ function isSame(a: unknown, b: unknown): boolean {
   return Math.abs(a - b) <= ROUNDING_ERROR * Math.max(1, Math.abs(a), Math.abs(b));
 }
 
-/** `isUpdate` tells that both states have the field. */
-function listChanges(one: StateView, other: StateView, keys: Iterable<string>): (Place & { isUpdate: boolean })[] {
+/** Lists the fields of some entries that differ. A list or object that is empty on one side differs in its fields. */
+export function listChanges(expected: StateView, actual: StateView, keys: Iterable<string>) {
   return [...keys].flatMap((key) => {
-    const [a, b] = [readLeaves(one, key), readLeaves(other, key)];
-    return [...new Set([...a.keys(), ...b.keys()])]
-      .filter((field) => !isSame(a.get(field), b.get(field)))
-      .map((field) => ({ key, field, isUpdate: a.has(field) && b.has(field) }));
+    const [a, b] = [readLeaves(expected, key), readLeaves(actual, key)];
+    const fields = [...new Set([...a.keys(), ...b.keys()])];
+    const isFilled = (field: string, value: unknown) =>
+      typeof value === "object" &&
+      value !== null &&
+      fields.some((each) => each !== field && each.startsWith(field && `${field}.`));
+    return fields
+      .filter((field) => !isSame(a.get(field), b.get(field)) && !isFilled(field, a.get(field) ?? b.get(field)))
+      .map((field) => ({ key, field, expected: a.get(field), actual: b.get(field) }));
   });
 }
 
@@ -68,34 +76,25 @@ export function hasSameEntry(one: StateView, other: StateView, key: string): boo
 
 export const toPlaceName = ({ key, field }: Place): string => `${key}\0${field}`;
 
-/**
- * Lists the fields of the migrated state that the ending by the code in force concerns. The proposed code is free to
- * change others.
- */
-export function listConcernedPlaces(states: EndingStates, onStep: () => void): Place[] {
-  const { stored, migrated, endedBefore, expected, actual, writtenBefore, writtenAfter } = states;
+/** Names a field as a declaration does, such as `bills.lines.*.note`. */
+export function toDeclaredName({ key, field }: Place): string {
+  const path = field === "" ? [] : field.split(".").map((name) => (/^\d+$/.test(name) ? "*" : name));
+  return [key.slice(0, key.indexOf("\0")), ...path].join(".");
+}
+
+/** Lists all fields that the two orders leave with different values. */
+export function listDifferences(states: EndingStates, onStep: () => void): Difference[] {
+  const { migrated, expected, actual } = states;
   // The migration may carry a change to any key.
-  const keys = new Set(writtenBefore);
+  const keys = new Set(states.written);
   for (const name of states.migratedCollections)
     for (const state of [migrated, expected])
       for (const { key } of listRows(state, toCollectionPrefix(name))) {
         onStep();
         if (!hasSameEntry(migrated, expected, key)) keys.add(key);
       }
-  const [before, after] = [listChanges(stored, endedBefore, writtenBefore), listChanges(migrated, expected, keys)];
-  const countUpdates = (changes: typeof before) => changes.filter(({ isUpdate }) => isUpdate).length;
-  // A migration that gives the reservations back hides their release, and may also have moved their entries.
-  const isHidden = (after.length === 0 && before.length > 0) || countUpdates(after) < countUpdates(before);
-  const rewritten = isHidden ? writtenAfter.filter((key) => !hasSameEntry(stored, migrated, key)) : [];
-  return [...after, ...before, ...listChanges(migrated, actual, rewritten).filter(({ isUpdate }) => isUpdate)];
-}
-
-/** Finds the first of some fields that the two codes leave with different values. */
-export function findDifference({ expected, actual }: EndingStates, places: readonly Place[]) {
-  for (const [key, fields] of Map.groupBy(places, (place) => place.key)) {
-    const [right, found] = [readLeaves(expected, key), readLeaves(actual, key)];
-    const place = fields.find(({ field }) => !isSame(right.get(field), found.get(field)));
-    if (place) return { ...place, expected: right.get(place.field), actual: found.get(place.field) };
-  }
-  return undefined;
+  return [...keys].flatMap((key) => {
+    const earlier = readLeaves(migrated, key);
+    return listChanges(expected, actual, [key]).map((each) => ({ ...each, isNew: !earlier.has(each.field) }));
+  });
 }

@@ -16,6 +16,10 @@ export class LossList {
     return [...this.#found.values()];
   }
 
+  has(kind: LossKind, name: string): boolean {
+    return this.#found.has(`${kind} ${name}`);
+  }
+
   /** The declaration of a field covers the fields within it. */
   isDeclared(kind: LossKind, name: string): boolean {
     return this.#declared.some((each) => each.kind === kind && `${name}.`.startsWith(`${each.name}.`));

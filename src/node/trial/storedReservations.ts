@@ -15,26 +15,30 @@ import {
   type UnreleasedRequest,
 } from "../../accounts/v2/state.ts";
 import { type Sweep, SWEEP_OPERATION } from "../../accounts/v2/sweepCalls.ts";
-import { StoredCollection } from "../../application/collection.ts";
+import { StoredCollection, toCollectionPrefix } from "../../application/collection.ts";
+import { decodeKey } from "../../application/key.ts";
 import { redirectConsole } from "../../runtime/isolation/consolePrinter.ts";
 import type { BlockPlace, StateChanges, TrialChain } from "./trialChain.ts";
 
 /** Number of the accounts of an organisation among which approvers are sought. */
 const ACCOUNTS_MAX = 200;
 const NOT_APPROVED: TransactionFailure = { code: "TRANSACTION_FAILED", message: "APPROVALS_MISSING" };
+const NOT_WAITING: TransactionFailure = { code: "TRANSACTION_FAILED", message: "NO_REQUEST" };
 
 export interface StoredReservation extends Reservation {
   readonly id: string;
   readonly operation: string;
   /** Absent if the request has ended, and `release` has failed. */
   readonly waiting?: OpenRequest;
+  readonly input?: unknown;
 }
 
 function openCollections(state: StateView) {
   const { kept } = ACCOUNT_PARTS.operationRequests;
   return {
     requests: new StoredCollection<OpenRequest | EndedRequest, string>("operationRequests", state, kept),
-    inputs: new StoredCollection<{ readonly reservation?: Reservation }, string>("requestInputs", state),
+    inputs: new StoredCollection<{ input: unknown; reservation?: Reservation }, string>("requestInputs", state),
+    digests: new StoredCollection<string, string>("requestDigests", state),
     unreleased: new StoredCollection<UnreleasedRequest, string>("unreleasedRequests", state),
     accounts: new StoredCollection<Account, string>("namedAccounts", state),
   };
@@ -44,10 +48,10 @@ export function* listReservations(state: StateView): Generator<StoredReservation
   const { requests, inputs, unreleased } = openCollections(state);
   for (const [id, { operation, reserved, reservedIn }] of unreleased.entries())
     yield { id, operation, value: reserved, version: reservedIn };
-  for (const [id, { reservation }] of inputs.entries()) {
+  for (const [id, { input, reservation }] of inputs.entries()) {
     const waiting = reservation && requests.get(id);
     if (reservation && waiting?.status === "waiting")
-      yield { ...reservation, id, operation: waiting.operation, waiting };
+      yield { ...reservation, id, operation: waiting.operation, waiting, input };
   }
 }
 
@@ -74,7 +78,7 @@ export class RequestEnder {
    */
   release(id: string, ending: Cancellation): TransactionFailure | undefined {
     return this.#undoIfFailed(() => {
-      const { requests, inputs, unreleased } = openCollections(this.state);
+      const { requests, inputs, digests, unreleased } = openCollections(this.state);
       const [request, reservation] = [requests.get(id), inputs.get(id)?.reservation];
       if (request?.status === "waiting" && reservation) {
         const { operation, requester, height } = request;
@@ -82,9 +86,31 @@ export class RequestEnder {
         const reserved = { reserved: reservation.value, reservedIn: reservation.version };
         requests.set(id, { ...ending, operation, requester, height, endHeight: this.#place.height });
         inputs.delete(id);
+        if (request.digest !== undefined) digests.delete(request.digest);
         unreleased.set(id, { ...ending, operation, caller: toCaller(signer), author: signer.key, ...reserved });
       }
       return this.#retryRelease(id);
+    });
+  }
+
+  /** Lets the requester make a request once more, after its release. @returns the new id, if that request waits */
+  reopen({ operation, input, waiting }: StoredReservation): string | undefined {
+    const [known, prefix] = [new Set(this.changes.keys()), toCollectionPrefix("requestInputs")];
+    let id: string | undefined;
+    this.#undoIfFailed(() => {
+      this.#run({ [operation]: input }, (waiting as OpenRequest).approvals[0]?.key);
+      const added = this.changes.entries().find(([key, value]) => value && key.startsWith(prefix) && !known.has(key));
+      id = added && (decodeKey(added[0].slice(prefix.length)) as string);
+      return id === undefined ? NOT_WAITING : undefined;
+    });
+    return id;
+  }
+
+  /** Releases a reservation, and then that of an equal new request. @returns the failure, which leaves no changes */
+  releaseTwice(reservation: StoredReservation, ending: Cancellation): TransactionFailure | undefined {
+    return this.#undoIfFailed(() => {
+      const id = this.release(reservation.id, ending) ? undefined : this.reopen(reservation);
+      return id === undefined ? NOT_WAITING : this.release(id, ending);
     });
   }
 

@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
-import { application, collection } from "../../../src/application/index.ts";
+import { accounts, allow, approvedBy, convertReservations, keepRequests } from "../../../src/accounts/v2/index.ts";
+import { application, collection, fail } from "../../../src/application/index.ts";
 import { library } from "../../../src/application/libraryMode.ts";
 import { keyOf, testChain } from "../../../tools/sim/testing.ts";
 import { underRules8 } from "../../application/earlierRules.ts";
@@ -64,7 +64,7 @@ describe.each([true, false])("with inbox: %s", (inbox) => {
     expect(getMoney()).toEqual([990, 10, 0]);
     const events = end(till, request) ?? listEvents(chain.requestCalls);
     expect(events).toMatchObject([
-      { released: { status, reason, reservedIn: 1 } },
+      { released: { status, reason } },
       { requestEnded: { ...request, status, reason, operation: "pay", input } },
     ]);
     expect(chain.state.operationRequests.get(request.request)).toMatchObject({ status, reason });
@@ -231,6 +231,66 @@ test("A reservation stays on record if the next version cannot release it", () =
   const next = chain.upgrade(code.nextVersion().operation("pay", z.object({}), allow(), () => undefined));
   expect(next.query.listUnreleased()).toMatchObject([request]);
   expect(next.failed).toMatchObject([{ code: "NO_RELEASE" }]);
+});
+
+describe("convertReservations", () => {
+  const times = (factor: number) =>
+    convertReservations({ pay: ({ amount }: { amount: number }) => ({ amount: factor * amount }) });
+
+  test("Converters of all later versions apply in order, before release, its retry and the operation", () => {
+    vi.spyOn(process, "emitWarning").mockReturnValue();
+    const { code, chain } = begin();
+    const open = (on: typeof chain, amount: number) => ({
+      request: on.as("cy").pay({ id: `${amount}`, amount }).result.request,
+    });
+    const [approved, withdrawn, stuck] = [open(chain, 2), open(chain, 3), open(chain, 6)];
+    const second = code.nextVersion().use(keepRequests()).use(times(2));
+    const third = second.nextVersion().use(keepRequests());
+    const fourth = third
+      .nextVersion()
+      .use(keepRequests())
+      .use(convertReservations({ pay: ({ amount }: { amount: number }) => ({ amount: amount + 1 }) }));
+    const middle = chain.upgrade(second);
+    const ofSecond = open(middle, 20);
+    const last = middle.upgrade(third).upgrade(fourth);
+    const ofFourth = open(last, 30);
+    const measure = (name: string, act: () => unknown) => {
+      const before = last.state.money.get(name)!;
+      act();
+      return last.state.money.get(name)! - before;
+    };
+    const withdraw = (request: typeof stuck) => measure("free", () => last.as("cy").withdrawApproval(request));
+    expect(measure("paid", () => last.as("sam").approve(approved))).toBe(5);
+    expect([withdrawn, ofSecond, ofFourth].map(withdraw)).toEqual([7, 21, 30]);
+    last.as("ann").flag({ name: "fault", value: "fail" });
+    expect(withdraw(stuck)).toBe(0);
+    last.as("ann").flag({ name: "fault", value: "" });
+    expect(measure("free", () => last.as("ann").retryRelease(stuck))).toBe(13);
+  });
+
+  test.each([
+    ["throws", () => fail("ODD", "an odd value"), "ODD"],
+    ["returns nothing", () => undefined as never, "NOT_JSON"],
+  ])("A converter that %s fails the approval, and counts as a failed release", (_, convert, failed) => {
+    vi.spyOn(process, "emitWarning").mockReturnValue();
+    const { code, chain, pay } = begin();
+    const request = pay();
+    const second = code.nextVersion().use(keepRequests());
+    const next = chain.upgrade(second.use(convertReservations({ pay: convert })));
+    expect(() => next.as("sam").approve(request)).toThrow(failure(failed));
+    next.as("cy").withdrawApproval(request);
+    expect(next.query.listUnreleased()).toMatchObject([{ ...request, reserved: { amount: 10 }, reservedIn: 1 }]);
+    expect(next.failed).toMatchObject([{ code: failed }]);
+  });
+
+  test("convertReservations refuses an operation without reserve, a first version, and a second call", () => {
+    const { code } = begin();
+    expect(() => code.nextVersion().use(convertReservations({ flag: () => 1 }))).toThrow("flag is no operation with");
+    // @ts-expect-error The application has no such operation.
+    expect(() => code.nextVersion().use(convertReservations({ pai: () => 1 }))).toThrow("pai is no operation with");
+    expect(() => code.use(times(2))).toThrow("after upgradeFrom");
+    expect(() => code.nextVersion().use(times(2)).use(times(2))).toThrow("once");
+  });
 });
 
 test("Mistakes with reserve and release are refused before anything is reserved", () => {

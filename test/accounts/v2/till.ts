@@ -15,7 +15,7 @@ export const defineTill = (inbox: boolean) =>
   application("till", {
     money: collection<number>().versioned(),
     flags: collection<string>(),
-    released: event<{ status: string; reason: string; reservedIn: number }>(),
+    released: event<{ status: string; reason: string }>(),
   })
     .use(accounts({ roles: ["clerk"], inbox: inbox as true }))
     .setUp(({ money }) => {
@@ -43,9 +43,9 @@ export const defineTill = (inbox: boolean) =>
             money.set("held", money.get("held")! + amount);
             return { amount };
           },
-          release({ amount }, { money, flags, released }, { status, reason, reservedIn }) {
+          release({ amount }, { money, flags, released }, { status, reason }) {
             money.set("free", money.get("free")! + amount);
-            released({ status, reason, reservedIn });
+            released({ status, reason });
             const fault = amount === 13 && flags.get("fault");
             if (fault === "fail") fail("STUCK", "the drawer is stuck");
             for (let i = 0; fault === "budget"; i++) flags.set(`filler ${i}`, "");

@@ -1,7 +1,7 @@
 /** The trial refuses code under which a reservation is not released exactly once, and with its amount. */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { accounts, allow, approvedBy, keepRequests } from "../../../src/accounts/v2/index.ts";
+import { accounts, allow, approvedBy, convertReservations, keepRequests } from "../../../src/accounts/v2/index.ts";
 import type { UpgradeTrial } from "../../../src/api/upgrade.ts";
 import { application, type Collection, collection, fail } from "../../../src/application/index.ts";
 import { listTrialFindings } from "../../../src/governance/trialFindings.ts";
@@ -19,7 +19,6 @@ interface Books {
 }
 interface Context {
   readonly request: string;
-  readonly reservedIn: number;
   readonly status?: string;
   readonly height: number;
   readonly time: number;
@@ -33,11 +32,8 @@ function move(purses: Books["purses"], free: number, held: number, key = "main")
 
 const giveBack: Handler = ({ amount }, { purses }) => move(purses, amount, -amount);
 const spend: Handler = ({ amount }, { purses }) => move(purses, 0, -amount);
-/** Converts the euros of version 1 to cents. */
-const inCents =
-  (handler: Handler): Handler =>
-  ({ amount }, state, context) =>
-    handler({ amount: context.reservedIn < 2 ? 100 * amount : amount }, state, context);
+const scaled = (factor: number) => ({ convert: ({ amount }: { amount: number }) => ({ amount: factor * amount }) });
+const IN_CENTS = scaled(100);
 
 function defineShop({ release = giveBack as Handler | null, use = spend, name = "pay" as const, fillers = 0 } = {}) {
   const parties = [{ role: "admin", count: 2 }] as const;
@@ -57,13 +53,16 @@ function defineShop({ release = giveBack as Handler | null, use = spend, name = 
     );
 }
 
+type Code = Parameters<typeof defineShop>[0] & Partial<typeof IN_CENTS>;
+
 function openShop(amounts: readonly number[], options: Parameters<typeof defineShop>[0] = {}) {
   const first = defineShop(options);
   const north = { title: "North", admins: { ann: keyOf("ann"), bob: keyOf("bob") } };
   const chain = testChain(first, { initialState: { organisations: { north } } });
   const ids = amounts.map((amount, id) => chain.as("ann").pay({ amount, id }).result.request);
-  const tryUpgrade = (code: Parameters<typeof defineShop>[0], changes = {}, more = {}, keeps = false) => {
+  const tryUpgrade = (code: Code, changes = {}, more = {}, keeps = false) => {
     const next = defineShop(code).upgradeFrom(first, changes, { loses: { requests: ["pay"] }, ...more });
+    if (code.convert) next.use(convertReservations({ pay: code.convert }));
     return tryCode(first, keeps ? next.use(keepRequests()) : next, chain);
   };
   return { chain, ids, tryUpgrade, tryFix: (code: typeof options) => tryCode(first, defineShop(code), chain) };
@@ -76,9 +75,10 @@ const listUnchecked = (trial: UpgradeTrial) =>
 function expectPass(trial: UpgradeTrial): void {
   expect([listFindings("harm", trial), listUnchecked(trial)]).toEqual([[], []]);
 }
-const differs = (id: string | undefined, status: string, what: string) => [
-  `reservations of pay: if request ${id} is ${status} after the upgrade and not before it, ${what}`,
-];
+const differs = (id: string | undefined, status: string, what: string): unknown =>
+  expect.arrayContaining([
+    `reservations of pay: if request ${id} is ${status} after the upgrade and not before it, ${what}`,
+  ]);
 
 const TO_CENTS = { purses: ({ free, held }: Purse) => ({ free: 100 * free, held: 100 * held }) };
 const MIGRATED = { purses: "migrated" };
@@ -100,59 +100,67 @@ describe.each([
   ["in one step, which keeps the requests,", 0, true],
   ["in the background, which keeps the requests,", 510, true],
 ])("A conversion to cents %s", (_, fillers, keeps) => {
-  test("needs a release that converts the earlier amounts", () => {
+  test("needs a converter of the earlier amounts", () => {
     const { ids, tryUpgrade } = openShop([7], { fillers });
     const trial = tryUpgrade({}, TO_CENTS, {}, keeps);
     expect(trial.background !== undefined).toBe(fillers > 0);
     const what = 'entry "main" of purses has 99999307 in free instead of 100000000';
     expect(listLost(trial)).toEqual(differs(ids[0], keeps ? "declined" : "expired", what));
-    expectPass(tryUpgrade({ release: inCents(giveBack), use: inCents(spend) }, TO_CENTS, {}, keeps));
+    expectPass(tryUpgrade(IN_CENTS, TO_CENTS, {}, keeps));
   });
 });
 
-test("The refusal names reservedIn and the declaration, with which the code passes", () => {
+test("The refusal names convertReservations and the fields, and only a declaration of all of them passes", () => {
   const { tryUpgrade } = openShop([7]);
   const [finding] = listTrialFindings("it", [{ node: "a", trial: tryUpgrade({}, TO_CENTS) }]);
-  expect(finding).toMatchObject({ remedy: expect.stringMatching(/reservedIn[^]*loses: { reservations: \["pay"\] }/) });
-  expectPass(tryUpgrade({}, TO_CENTS, { loses: { requests: ["pay"], reservations: ["pay"] } }));
-});
-
-test("An operation must convert the reservations of kept requests, too", () => {
-  const { ids, tryUpgrade } = openShop([7]);
-  const code = { release: inCents(giveBack) };
-  const what = 'entry "main" of purses has 693 in held instead of 0';
-  expect(listLost(tryUpgrade(code, TO_CENTS, {}, true))).toEqual(differs(ids[0], "approved", what));
-  expectPass(tryUpgrade(code, TO_CENTS));
-});
-
-test("An operation may do more than before, and one that newly fails counts as not checked", () => {
-  const { tryFix } = openShop([7, 8]);
-  expectPass(tryFix({ use: ({ amount }, { purses }) => move(purses, -1, -amount) }));
-  const trial = tryFix({
-    use: (reserved, ...rest) => (reserved.amount > 7 ? fail("LIMIT", "too much") : spend(reserved, ...rest)),
+  expect(finding).toMatchObject({
+    remedy: expect.stringMatching(/convertReservations[^]*loses: { reservations: \["purses.free", "purses.held"\] }/),
   });
-  expect([listLost(trial), listUnchecked(trial)]).toEqual([
-    [],
-    [expect.stringContaining("fails with LIMIT: too much")],
+  const declare = (...reservations: string[]) =>
+    tryUpgrade({}, TO_CENTS, { loses: { requests: ["pay"], reservations } });
+  expect(listFindings("harm", declare("pay", "purses.free"))).toEqual([expect.stringContaining("693 in held")]);
+  expectPass(declare("purses.free", "purses.held"));
+});
+
+test("A kept request whose approval newly fails is refused, and the others are compared all the same", () => {
+  const { ids, tryFix, tryUpgrade } = openShop([7, 8]);
+  const limit = (handler: Handler): Code => ({
+    use: (reserved, ...rest) => (reserved.amount > 7 ? fail("LIMIT", "too much") : handler(reserved, ...rest)),
+  });
+  expect(listFindings("harm", tryFix(limit(spend)))).toEqual([
+    expect.stringContaining(`request ${ids[1]} is approved after the upgrade, that fails with LIMIT: too much`),
   ]);
+  expectPass(tryUpgrade(limit(spend), {}, {}, true));
+  const what = 'entry "main" of purses has 999992 in free instead of 999985';
+  expect(listLost(tryUpgrade(limit(giveBack), {}, {}, true))).toEqual(differs(ids[0], "approved", what));
 });
 
 test.each([
   ["in its place", "main", giveBack],
   ["under another key", "till", giveToTill],
-])("A migration that gives the money back %s needs a release that leaves it alone", (_, key, release) => {
+])("A migration that gives the money back %s needs a converter that leaves nothing to release", (_, key, release) => {
   const { ids, tryUpgrade } = openShop([7]);
   const what = `entry "${key}" of purses has 1000007 in free instead of 1000000`;
   expect(listLost(tryUpgrade({ release }, MIGRATED, rewrite(key, refund)))).toEqual(differs(ids[0], "expired", what));
-  const onlyNew: Handler = (...given) => (given[2].reservedIn > 1 ? release(...given) : undefined);
-  expectPass(tryUpgrade({ release: onlyNew }, MIGRATED, rewrite(key, refund)));
+  expectPass(tryUpgrade({ release, ...scaled(0) }, MIGRATED, rewrite(key, refund)));
+});
+
+test("A release that converts by itself is refused, because it would also convert new reservations", () => {
+  const { ids, tryUpgrade } = openShop([7]);
+  const inCents =
+    (handler: Handler): Handler =>
+    ({ amount }, ...rest) =>
+      handler({ amount: 100 * amount }, ...rest);
+  const trial = tryUpgrade({ release: inCents(giveBack), use: inCents(spend) }, TO_CENTS, {}, true);
+  const what = 'entry "main" of purses has 100000693 in free instead of 100000000';
+  expect(listLost(trial)).toEqual(differs(ids[0], "released, made once more, and released again", what));
 });
 
 test("A migration that moves an entry needs a release that follows it", () => {
   const { ids, tryUpgrade } = openShop([7]);
   const tryWith = (release: Handler) => tryUpgrade({ release }, MIGRATED, rewrite("till"));
   expect(listLost(tryWith(giveBack))).toEqual([
-    `reservations of pay: if request ${ids[0]} is expired, its release fails with NO_PURSE: main`,
+    `reservations of pay: if request ${ids[0]} is expired after the upgrade, that fails with NO_PURSE: main`,
   ]);
   const what = 'entry "till" of purses has 999993 in free instead of 1000000';
   expect(listLost(tryWith(() => undefined))).toEqual(differs(ids[0], "expired", what));
@@ -172,8 +180,7 @@ test("A migration that deletes the stored reservations loses them", () => {
 
 test("A conversion to fractions passes, although the order of additions changes their last digit", () => {
   const { tryUpgrade } = openShop([10, 20, 7, 33]);
-  const release: Handler = ({ amount }, ...rest) => giveBack({ amount: amount / 100 }, ...rest);
-  expectPass(tryUpgrade({ release }, { purses: ({ free, held }: Purse) => ({ free: free / 100, held: held / 100 }) }));
+  expectPass(tryUpgrade(scaled(0.01), { purses: ({ free, held }: Purse) => ({ free: free / 100, held: held / 100 }) }));
 });
 
 test.each([
@@ -210,7 +217,7 @@ test.each(["declined", "withdrawn", "expired", "void"])(
   },
 );
 
-test("A release may store its ending and its time, and do more than before", () => {
+test("A release may store its ending and its time, and add entries and fields", () => {
   const noting: Handler = (reserved, state, context) => {
     giveBack(reserved, state, context);
     state.notes.set(context.request, `${context.status} ${context.height} ${context.time}`);
@@ -223,7 +230,9 @@ test("A release may store its ending and its time, and do more than before", () 
   };
   const { tryFix, tryUpgrade } = openShop([7, 8], { release: noting, fillers: 510 });
   expectPass(tryFix({ release }));
-  expectPass(tryUpgrade({ release }, { purses: (purse: Purse) => ({ ...purse, returns: 0 }) }));
+  const counting = { purses: (purse: Purse) => ({ ...purse, returns: 0 }) };
+  expect(listLost(tryUpgrade({ release }, counting))).toEqual([expect.stringContaining("1 in returns instead of 0")]);
+  expectPass(tryUpgrade({ release }, counting, { loses: { requests: ["pay"], reservations: ["purses.returns"] } }));
 });
 
 describe("After a failed release", () => {
@@ -255,7 +264,7 @@ describe("After a failed release", () => {
     const { chain, ids, tryUpgrade } = openStuck();
     chain.as("ann").note("mended");
     chain.as("bob").approve({ request: ids[1] as string });
-    expect(listLost(tryUpgrade({}, TO_CENTS))).toEqual([expect.stringContaining(`request ${ids[0]}`)]);
+    expect(listLost(tryUpgrade({}, TO_CENTS))).toContainEqual(expect.stringContaining(`request ${ids[0]}`));
   });
 });
 
@@ -264,6 +273,6 @@ test("Among many reservations, the trial finds one of a rare form, and counts th
   const rare = ids.at(-1) as string;
   expect(ids.filter((id) => id < rare).length).toBeGreaterThan(500);
   const release: Handler = ({ amount }, ...rest) => giveBack({ amount: Math.floor(amount) }, ...rest);
-  expect(listLost(tryUpgrade({ release }))).toEqual([expect.stringContaining(`request ${rare} is expired after`)]);
+  expect(listLost(tryUpgrade({ release }))).toContainEqual(expect.stringContaining(`request ${rare} is expired after`));
   expect(listUnchecked(tryUpgrade({}))).toEqual(["Not checked: the release of 700 of the 1201 reservations of pay."]);
 });

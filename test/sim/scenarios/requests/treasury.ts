@@ -1,6 +1,6 @@
 /** An application whose payments reserve money, in five versions that keep it in three units. */
 import { z } from "zod";
-import { accounts, allow, approvedBy, keepRequests } from "cairn-ledger/accounts/v2";
+import { accounts, allow, approvedBy, convertReservations, keepRequests } from "cairn-ledger/accounts/v2";
 import { application, type Collection, collection, fail } from "cairn-ledger/application";
 import { type Flag, FLAGS, isTroubledBy, PETTY_EUROS, TOTAL_EUROS } from "./books.ts";
 
@@ -49,17 +49,17 @@ function define(name: string, inbox: boolean, version: number) {
             add(money, "held", euros);
             return euros * PER_EURO[unit];
           },
-          release(reserved, { money, flags }, { reservedIn }) {
-            const euros = toEuros(reserved, reservedIn);
+          release(reserved, { money, flags }) {
+            const euros = toEuros(reserved, version);
             add(money, "free", euros);
             if (isTroubled(flags, "stuck", euros)) fail("STUCK", "the drawer is stuck");
             add(money, "held", -euros);
           },
         },
       ),
-      (_, { money }, { reserved, reservedIn }) => {
-        add(money, "held", -toEuros(reserved, reservedIn));
-        add(money, "paid", toEuros(reserved, reservedIn));
+      (_, { money }, { reserved }) => {
+        add(money, "held", -toEuros(reserved, version));
+        add(money, "paid", toEuros(reserved, version));
       },
     )
     .query("books", z.object({}), (_, { money, operationRequests, requestInputs, unreleasedRequests }) => ({
@@ -84,9 +84,12 @@ function defineVersions(name: string, inbox: boolean) {
   const second = next(2).upgradeFrom(next(1), {}).use(keepRequests());
   const third = next(3)
     .upgradeFrom(second, { money: ({ euros }) => ({ cents: euros! * 100 }) })
+    .use(convertReservations({ pay: (euros: number) => euros * 100 }))
     .use(keepRequests());
   const fourth = next(4).upgradeFrom(third, {});
-  return next(5).upgradeFrom(fourth, { money: ({ cents }) => ({ mills: cents! * 10 }) });
+  return next(5)
+    .upgradeFrom(fourth, { money: ({ cents }) => ({ mills: cents! * 10 }) })
+    .use(convertReservations({ pay: (cents: number) => cents * 10 }));
 }
 
 export const withInbox = defineVersions("withInbox", true);
