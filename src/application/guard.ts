@@ -109,6 +109,8 @@ export interface Guard<P, Input, Added extends object, Result = never> {
   readonly source?: string;
   /** @internal Says why the guard is not what its author has meant. */
   readonly mistake?: string;
+  /** @internal Says what the guard lacks in a version whose migration converts entries. */
+  readonly findConversionMistake?: (application: never, operation: string) => string | undefined;
   /** @internal In `accounts/v1`, the roles with which several accounts of one organisation approve a call. */
   readonly countedRoles?: readonly string[];
   /** @internal Marks an operation of a library that an application can replace by its own of the same name. */

@@ -27,13 +27,32 @@ export function convertReservations<Name extends string>(
       throw new TypeError("convertReservations belongs after upgradeFrom or nextVersion, once");
     const byOperation = new Map(Object.entries<Converter>(converters));
     for (const [name, convert] of byOperation) {
-      const guard = application.findOperation(name)?.guard as { rule?: { reserve?: unknown } } | undefined;
-      if (!guard?.rule?.reserve) throw new TypeError(`convertReservations: ${name} is no operation with reserve`);
+      if (!hasReserve(application, name))
+        throw new TypeError(`convertReservations: ${name} is no operation with reserve`);
       if (typeof convert !== "function") throw new TypeError(`convertReservations: ${name} needs a function`);
     }
     convertersByVersion.set(application, byOperation);
     return application;
   }) as never;
+}
+
+/** A hand-written version lacks `findOperation`. */
+function hasReserve(application: Partial<Version> | undefined, operation: string): boolean {
+  const guard = application?.findOperation?.(operation)?.guard as { rule?: { reserve?: unknown } } | undefined;
+  return guard?.rule?.reserve !== undefined;
+}
+
+/**
+ * Demands a converter from a version that converts entries. A trial would miss a forgotten one, unless a request happens to
+ * wait whose release it can compare.
+ */
+export function findMissingConverter(application: Version, operation: string): string | undefined {
+  if (!hasReserve(application.previous, operation) || convertersByVersion.get(application)?.has(operation))
+    return undefined;
+  return (
+    `version ${application.version} converts entries, so it must say what becomes of the reservations of ${operation}. ` +
+    `Add .use(convertReservations({ ${operation}: (old) => ... })), and return old if its form and unit stay`
+  );
 }
 
 /** Applies the converters of all versions after the one that has reserved, up to the running one. */

@@ -11,9 +11,15 @@ export function suspendAccount(name: string, state: State, context: CallContext 
   const { roles, keys, suspended, demotions = 0 } = getAccount(state, name);
   if (roles.includes(ADMIN))
     failOperation("NO_RIGHT", `${name} is an administrator; remove the account or that role, with the usual approvals`);
-  if (suspended) return;
+  // A repetition counts too, so that it ends the requests to lift the suspension.
   const count = { demotions: demotions + 1, lastSuspension: demotions + 1 };
-  changeAccount(name, "keys", { keys: [], suspended: { by: context.caller.name, keys }, ...count }, state, context);
+  changeAccount(
+    name,
+    "keys",
+    { ...(!suspended && { keys: [], suspended: { by: context.caller.name, keys } }), ...count },
+    state,
+    context,
+  );
 }
 
 export function getSuspendedAccount(state: View, name: string): Account & Required<Pick<Account, "suspended">> {

@@ -5,11 +5,21 @@
 import type { VersionDefinition } from "./versionDefinition.ts";
 
 /** Returns a message that names all mistakes and their remedies; undefined if there are none. */
-export function describeGuardMistakes({ application, operations }: VersionDefinition): string | undefined {
+export function describeGuardMistakes({
+  application,
+  operations,
+  migrate,
+  converters,
+}: VersionDefinition): string | undefined {
   const { name, signerAccounts } = application;
   if (signerAccounts === undefined) return undefined;
   const all = [...operations];
   const mistakes = all.flatMap(([operation, { guard }]) => (guard?.mistake ? `in ${operation}, ${guard.mistake}` : []));
+  if (migrate && (converters === undefined || Object.keys(converters).length > 0))
+    for (const [operation, { guard }] of all) {
+      const mistake = guard?.findConversionMistake?.(application as never, operation);
+      if (mistake !== undefined) mistakes.push(mistake);
+    }
   const unguarded = all.flatMap(([operation, { guard }]) => (guard === undefined ? operation : []));
   if (unguarded.length > 0)
     mistakes.push(

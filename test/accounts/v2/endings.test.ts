@@ -224,6 +224,13 @@ test("A packed file records the expiry of a request that a file of 0.8.0 has ope
   expect(listEvents(next.requestCalls)).toMatchObject([{ requestEnded: { request, status: "expired", input: {} } }]);
 });
 
+test("A version that converts entries is refused until it says what becomes of the reservations", () => {
+  const { code, chain } = begin();
+  const convert = () => code.nextVersion({ flags: collection<string>() }, { flags: (text: string) => text.trim() });
+  expect(() => chain.upgrade(convert())).toThrow("must say what becomes of the reservations of pay");
+  expect(convert().use(convertReservations({ pay: (old) => old })).guardMistakes).toBeUndefined();
+});
+
 test("A reservation stays on record if the next version cannot release it", () => {
   vi.spyOn(process, "emitWarning").mockReturnValue();
   const { code, chain, pay } = begin();
@@ -363,6 +370,11 @@ describe("suspension", () => {
     lift(till);
     chain.as("ann").suspendAccount(cy);
     expect(() => chain.as("bob").approve({ request })).toThrow("the request is for an earlier suspension");
+    const again = { request: chain.as("ann").liftSuspension(cy).result.request };
+    chain.as("ann").suspendAccount(cy);
+    expect(() => chain.as("bob").approve(again)).toThrow("the request is for an earlier suspension");
+    lift(till);
+    expect(chain.query.accountOfKey({ key: keyOf("cy") })?.name).toBe("north/cy");
   });
 
   test("No administrator can be suspended, and no suspended account can become one", () => {
