@@ -32,7 +32,9 @@ const NON_WRITERS =
   documents status, documents list, documents uploads, documents discard, documents grant, documents renew,
   documents verify, inspect summary, inspect blocks, inspect block, inspect tx, inspect explain, inspect transactions,
   inspect history, inspect forks, inspect lost, inspect certificates, inspect votes, inspect evidence, audit verify,
-  snapshot verify, completion`);
+  snapshot verify, completion, requests list, requests show, requests approve, requests decline, requests withdraw,
+  requests release, accounts list, accounts add, accounts change, accounts confirm, accounts import, accounts suspend,
+  accounts lift, accounts remove, accounts add-key, accounts remove-key`);
 
 /** These write only made-up data. */
 const DEVELOPER_TOOLS = list("sim, bench");
