@@ -196,7 +196,8 @@ test("all metrics of the alarm rules, the dashboard and the manual exist", async
   const queries = [...alertQueries(), ...dashboardQueries()];
   expect(queries.length).toBeGreaterThan(20);
   const manual = findFiles("docs/{.,guides,design,reference}/*.md").flatMap(
-    (page) => readFileSync(page, "utf8").match(/cairn_(?!position|outcomes|calls|collections)\w+(?<!_)\b/g) ?? [], // these are names in SQL
+    (page) =>
+      readFileSync(page, "utf8").match(/cairn_(?!position|outcomes|endings|calls|collections)\w+(?<!_)\b/g) ?? [], // these are names in SQL
   );
   expect(manual.length).toBeGreaterThan(10);
   const asked = [...queries.flatMap(({ query }) => query.match(/cairn_\w+/g) ?? []), ...manual];
