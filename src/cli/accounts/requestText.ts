@@ -2,6 +2,7 @@
 import { isObject } from "../../../base/jsonGuards.ts";
 import type { RequestView, WaitingRequest } from "../../accounts/v2/index.ts";
 import { formatRequestState } from "../../application/approvalRequestSteps.ts";
+import { REQUEST_KEY_PREFIX } from "../../application/requestCallText.ts";
 import type { DryRun } from "../../client/index.ts";
 import { escapeForSingleLine, formatUtcTime } from "../../system/displayText.ts";
 import { formatEffects } from "../transactions/dryRun.ts";
@@ -78,7 +79,7 @@ export async function previewRequest(
     result,
     events: tried.events.filter((event) => !Object.keys(event).some((name) => BOOKKEEPING.has(name))),
     changes: tried.changes.filter(({ collection }) => !BOOKKEEPING.has(collection)),
-    scheduled: tried.scheduled.filter((call) => !call.key.startsWith("cairn/requests/")),
+    scheduled: tried.scheduled.filter((call) => !call.key.startsWith(REQUEST_KEY_PREFIX)),
   };
 }
 
