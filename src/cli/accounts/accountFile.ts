@@ -7,7 +7,6 @@ import { Failure } from "../../system/failure.ts";
 import { describeReadError } from "../../system/systemError.ts";
 import { decodeText, FILE_MAX_BYTES } from "../../system/textFile.ts";
 import { getInputName, readInput } from "../input.ts";
-import { printError } from "../terminal.ts";
 import { ACCOUNT_STATUSES, type Wish } from "./accountPlan.ts";
 import { toVisibleLine } from "./requestText.ts";
 
@@ -40,8 +39,14 @@ export async function readAccountFile(file: string): Promise<{ wishes: Wish[]; f
   const repeated = columns.find((column, index) => column !== undefined && columns.indexOf(column) < index);
   if (repeated) throw new Failure("invalid", `${name}, line ${head.line}: two columns give the ${repeated}`);
   if (rows.length === 0) throw new Failure("invalid", `${name} lists no account`);
-  const ignored = head.cells.filter((title, index) => title !== "" && columns[index] === undefined);
-  if (ignored.length > 0) printError(toVisibleLine(`warning: these columns are ignored: ${ignored.join(", ")}`));
+  const unknown = head.cells.filter((title, index) => title !== "" && columns[index] === undefined);
+  // A misspelt title would leave a leaver's account active, so further columns pass only beside all known ones.
+  if (unknown.length > 0 && COLUMNS_BY_TITLE.values().some((column) => !columns.includes(column)))
+    throw new Failure(
+      "invalid",
+      `${name}, line ${head.line}: correct or remove these columns: ${toVisibleLine(unknown.join(", "))}. ` +
+        "The known ones are name, roles, key and status",
+    );
   const [wishes, faults]: [Wish[], string[]] = [[], []];
   for (const { line, cells } of rows) {
     const place = `${name}, line ${line}`;

@@ -54,6 +54,7 @@ test.each([
   ["", "needs a header"],
   ["dora,buyer", "needs a header"],
   ["name,roles", "lists no account"],
+  ["name,roles,stauts\ndora,buyer,suspended", "correct or remove these columns: stauts"],
   ["name,role,roles\na,b,c", "two columns give the roles"],
   ['name,roles\ndora,"buyer\nmax,buyer', "is not CSV"],
   [Buffer.from("name,roles,city\ndora,buyer,K\xf6ln", "latin1"), "CSV UTF-8"],
